@@ -202,6 +202,16 @@ impl Client {
         self.send_once("GET", path, "", "")
     }
 
+    /// Whether the node's status lists a problem with this code.
+    pub fn has_problem(&self, code: &str) -> bool {
+        let status = self.get("/status");
+        status["problems"]
+            .as_array()
+            .expect("the status lists problems")
+            .iter()
+            .any(|it| it["code"] == code)
+    }
+
     /// Sends a POST request that must succeed at once.
     #[track_caller]
     pub fn post(&self, path: &str, body: &str) {

@@ -10,6 +10,7 @@ pub mod binary;
 pub mod certificates;
 pub mod chromium;
 pub mod client;
+pub mod clock;
 pub mod cluster;
 pub mod deadlines;
 pub mod endpoint;

@@ -16,6 +16,7 @@ use tempfile::SpooledTempFile;
 const CHUNK_BYTES: usize = 256 << 10;
 
 #[derive(Serialize, Deserialize)]
+#[allow(clippy::large_enum_variant, reason = "only one exists at a time")]
 enum Record<'a> {
     /// The batch of the payments that follow.
     Batch(usize, Cow<'a, Batch>),

@@ -68,6 +68,12 @@ impl TlsConfig {
         })
     }
 
+    /// The certificates, each with its label in the metrics.
+    pub fn credentials(&self) -> impl Iterator<Item = (&'static str, &Credentials)> {
+        let own = self.cluster_credentials.iter().map(|it| ("own", it));
+        own.chain(self.api_credentials.iter().map(|it| ("clients", it)))
+    }
+
     /// Whether the API uses TLS.
     pub fn serves_tls(&self) -> bool {
         self.cluster_credentials.is_some() || self.api_credentials.is_some()

@@ -28,6 +28,7 @@ const UNKNOWN_OUTCOME: &str = "the change may have been made; check before you r
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
 
 /// A client for one node's administrative API.
+#[derive(Clone)]
 pub struct AdminClient {
     address: Address,
     options: Options,

@@ -31,6 +31,7 @@ mod retention;
 mod scan;
 mod scrub;
 mod store;
+mod succession;
 mod timeline;
 mod transport;
 
@@ -50,4 +51,5 @@ pub use recovery_key::{KeyShares, RecoveryKey};
 pub use retention::Retention;
 pub use scrub::{ScrubEvent, Scrubber};
 pub use store::{ObjectTotals, Store, Usage};
+pub use succession::{Claim, LedgerCopy, RestoreRecord};
 pub use timeline::{Timeline, TimelineExtent, ledger_name};

@@ -23,8 +23,14 @@ impl Timeline {
         Self {
             first_height: first.height,
             ledger: ledger.to_owned(),
-            name: format!("{}-{}", height_to_name(first.height), short_hash(first.hash)),
+            name: Self::name_of(first.height, first.hash),
         }
+    }
+
+    /// The name of the timeline that starts with this block.
+    #[must_use]
+    pub fn name_of(height: Height, hash: BlockHash) -> String {
+        format!("{}-{}", height_to_name(height), short_hash(hash))
     }
 
     /// Whether the timeline's first block has this hash.

@@ -57,9 +57,16 @@ impl TimelineArgs {
                         None => format!("{} (damaged)", timeline.name),
                     });
                 let descriptions: Vec<String> = descriptions.collect();
+                let hint = match store.last_claim(&ledger) {
+                    Ok(Some(claim)) => format!(
+                        "the last restored one that took writes is {}",
+                        claim.copy.timeline
+                    ),
+                    _ => "the current one normally ends last".to_owned(),
+                };
                 bail!(
                     "--timeline: a restore or a region failover has split the history, so choose a timeline; \
-                     the current one normally ends last: {}",
+                     {hint}: {}",
                     descriptions.join(", ")
                 )
             }

@@ -51,7 +51,7 @@ pub fn require_ledger(directory: &Path) -> Result<()> {
 /// The number of the shard whose journal a data directory holds. It is 0 if that cannot be read.
 pub fn shard_of(directory: &Path) -> u32 {
     let journal = DataLayout::new(&NodeOptions::new(directory)).journal;
-    journal::shard_of(&storage::FileSystem, &journal).map_or(0, |shard| shard.0)
+    journal::shard_of(&storage::ReadOnlyFileSystem, &journal).map_or(0, |shard| shard.0)
 }
 
 /// The numbers and data directories of the added shards that run in the process of this directory's node.

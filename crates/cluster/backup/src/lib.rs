@@ -16,6 +16,7 @@ pub mod discarded;
 pub mod drill;
 pub mod lost_history;
 pub mod notice;
+pub mod repair;
 pub mod replay;
 pub mod replay_list;
 pub mod restore;

@@ -335,6 +335,25 @@ pub fn open_local(directory: &Path, keys: &KeyRing) -> Result<LocalJournal> {
     open_journal(&layout.journal, shard_of(directory), keys)
 }
 
+/// Opens a data directory's journal, and writes nothing.
+pub fn read_local(directory: &Path, keys: &KeyRing) -> Result<Arc<dyn BlockReader>> {
+    let layout = DataLayout::new(&NodeOptions::new(directory));
+    layout.require_complete()?;
+    Ok(Arc::new(LocalJournal::open_read_only(
+        &layout.journal,
+        keys.clone(),
+        ShardId(shard_of(directory)),
+    )?))
+}
+
+/// Like [`lock_directory`], but writes nothing.
+pub fn lock_for_reading(directory: &Path) -> Result<Option<DirectoryLock>> {
+    DirectoryLock::acquire_for_reading(directory).map_err(|error| match error.kind() {
+        ErrorKind::WouldBlock => anyhow!("{} is in use by another process", directory.display()),
+        _ => anyhow!(error).context(format!("cannot read {}", directory.display())),
+    })
+}
+
 fn open_journal(path: &Path, shard: u32, keys: &KeyRing) -> Result<LocalJournal> {
     let options = LocalOptions {
         shard: ShardId(shard),

@@ -4,6 +4,7 @@ use crate::data_directory::{embedded_shards, shard_of};
 use anyhow::{Context, Result};
 use indicatif::{ProgressBar, ProgressStyle};
 use node::{DataLayout, NodeOptions, VerifyReport, VerifyStage};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,15 +19,40 @@ pub fn verify(
     directory: &Path,
     key_file: Option<PathBuf>,
 ) -> Result<VerifyReport> {
-    verify_directory(storage, directory, key_file, None)
+    verify_directory(storage, directory, key_file, Purpose::Drill)
 }
 
-/// Without a terminal, prints a line of progress every `line_interval`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// The directory is a disposable copy.
+    Drill,
+    /// Writes nothing to the directory, and prints progress even without a terminal.
+    Command,
+}
+
+/// A private place that is the same for each run, so that an interrupted one resumes. `None` in a container whose only
+/// writable volume is the data directory.
+fn scratch_directory(directory: &Path) -> Option<PathBuf> {
+    let (source, user) = (
+        directory.metadata().ok()?,
+        Path::new("/proc/self").metadata().ok()?.uid(),
+    );
+    // `/tmp` is often in memory, and the files are as large as the index.
+    let parent = std::env::var_os("TMPDIR")
+        .map_or("/var/tmp".into(), PathBuf::from)
+        .join(format!("shanraq-verify-{user}"));
+    let _may_exist = std::fs::DirBuilder::new().mode(0o700).create(&parent);
+    let is_private = parent
+        .symlink_metadata()
+        .is_ok_and(|it| it.is_dir() && it.uid() == user && it.mode() & 0o077 == 0);
+    is_private.then(|| parent.join(format!("{}-{}", source.dev(), source.ino())))
+}
+
 fn verify_directory(
     storage: &Arc<dyn Storage>,
     directory: &Path,
     key_file: Option<PathBuf>,
-    line_interval: Option<Duration>,
+    purpose: Purpose,
 ) -> Result<VerifyReport> {
     let mut printed_at = Instant::now();
     let style = ProgressStyle::with_template("{msg:<10} {bar:40} {percent:>3} % {eta}")?;
@@ -34,6 +60,9 @@ fn verify_directory(
     let options = NodeOptions {
         key_file,
         shard: shard_of(directory),
+        scratch_directory: (purpose == Purpose::Command)
+            .then(|| scratch_directory(directory))
+            .flatten(),
         ..NodeOptions::new(directory)
     };
     let report = node::verify_with_storage(storage, &options, |stage, done, total| {
@@ -43,7 +72,7 @@ fn verify_directory(
         });
         bar.set_length(total);
         bar.set_position(done);
-        if line_interval.is_some_and(|interval| printed_at.elapsed() >= interval) && bar.is_hidden() {
+        if purpose == Purpose::Command && printed_at.elapsed() >= PROGRESS_INTERVAL && bar.is_hidden() {
             printed_at = Instant::now();
             eprintln!("{}: {} %", bar.message(), done * 100 / total.max(1));
         }
@@ -64,11 +93,11 @@ pub fn verify_with_shards(
         storage,
         directory,
         Some(key_file.clone()),
-        Some(PROGRESS_INTERVAL),
+        Purpose::Command,
     )?];
     let (embedded, mut problems) = (embedded_shards(directory), Vec::new());
     for (shard, path) in &embedded {
-        let report = verify_directory(storage, path, Some(key_file.clone()), Some(PROGRESS_INTERVAL))
+        let report = verify_directory(storage, path, Some(key_file.clone()), Purpose::Command)
             .with_context(|| format!("shard {shard}"))?;
         problems.extend(
             report

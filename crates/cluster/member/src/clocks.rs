@@ -187,6 +187,7 @@ impl ClockMonitor {
                     }),
                 )
                 .await;
+                self.confirm_or_dispute_clock();
                 self.check_own_clock();
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
@@ -288,6 +289,22 @@ impl ClockMonitor {
             member_clocks,
             ledger_clock: peers.ledger_clock.map(|sample| sample.offset_from(time.0, now)),
             witness_clock: witness.map(|sample| sample.offset_from(time.0, now)),
+        }
+    }
+
+    /// A step is followed only if every member has made it, because a majority's hosts may share a faulty time source.
+    fn confirm_or_dispute_clock(&self) {
+        let (clock, clocks) = (
+            self.node.clock(),
+            self.readings(SystemClock::wall_clock_now(), None),
+        );
+        clock.set_disputed(matches!(check_clocks(&clocks), ClockVerdict::Ahead { .. }));
+        let agreeing = clocks
+            .member_clocks
+            .iter()
+            .filter(|it| it.min_ns.unsigned_abs() <= AHEAD_MAX.as_nanos());
+        if clock.is_in_doubt() && agreeing.count() >= clocks.member_count.max(2) {
+            clock.confirm();
         }
     }
 

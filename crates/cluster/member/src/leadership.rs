@@ -11,6 +11,7 @@ use election::{ElectionError, Elector, TermRevision};
 use journal_postgres::{
     AbortHandle, PostgresError, PostgresJournal, PostgresOptions, SettingsWatch, writable_server,
 };
+use node::problems::DATABASE_REFUSES;
 use node::{Node, NodeError};
 use regions::{PERMIT_DURATION, Record, WriterAddress};
 use std::sync::Arc;
@@ -107,7 +108,13 @@ impl LeadershipTask {
         let mut last_error = String::new();
         let mut has_reached_primary = false;
         let mut current_election: Option<(TermRevision, Instant)> = None;
+        let mut epoch = 0;
         while !self.is_stopping() {
+            // Another member has begun a term.
+            let newest_epoch = self.node.last_received_head().epoch;
+            if std::mem::replace(&mut epoch, newest_epoch) != newest_epoch {
+                self.report_database(None);
+            }
             let Some(revision) = self.elector.term_now() else {
                 self.primary_damaged.store(false, Ordering::Relaxed);
                 if !self.node.can_write() || !self.region_may_elect() {
@@ -135,6 +142,7 @@ impl LeadershipTask {
                 has_reached_primary && elected_at.elapsed() >= WAIT_FOR_ALL_SERVERS_AFTER;
             match self.take_over(revision, waits_for_all_servers) {
                 Ok((abort, record)) => {
+                    self.report_database(None);
                     let takeover = Takeover::capture(revision, &self.node, previous_head, attempt_started_at);
                     if !self.is_still_elected(revision) || !self.obtain_permit(revision, record) {
                         abort.abort();
@@ -159,6 +167,12 @@ impl LeadershipTask {
                                 | PostgresError::ConnectionLost { .. }
                         )
                     );
+                    if error.is::<PostgresError>()
+                        || error.is::<NodeError>()
+                            && attempt_started_at.elapsed() < WAIT_FOR_ALL_SERVERS_AFTER
+                    {
+                        self.report_database(Some(error.to_string()));
+                    }
                     // Log each distinct error once.
                     if is_new_error(&mut last_error, &*error) {
                         tracing::warn!(code = "MEM-0102", %error, "the journal cannot be taken over yet");
@@ -169,6 +183,10 @@ impl LeadershipTask {
             }
         }
         MemberExit::Stopped
+    }
+
+    fn report_database(&self, cause: Option<String>) {
+        self.node.problems().set_for(&DATABASE_REFUSES, "takeover", cause);
     }
 
     fn region_may_elect(&self) -> bool {
@@ -307,6 +325,14 @@ impl LeadershipTask {
                     let is_stuck = abort
                         .begin_term_elapsed()
                         .is_some_and(|time| time >= BEGIN_TERM_TIMEOUT);
+                    if abort
+                        .begin_term_elapsed()
+                        .is_some_and(|time| time >= WAIT_FOR_ALL_SERVERS_AFTER)
+                    {
+                        self.report_database(Some(
+                            "PostgreSQL does not complete a commit; it may have lost its standbys".to_owned(),
+                        ));
+                    }
                     if is_stuck || !self.is_leader_at(revision) || self.is_stopping() {
                         abort.abort();
                     }

@@ -149,7 +149,11 @@ impl Reporter {
             promotion_duration: takeover.promotion_duration,
             former_node: match takeover.is_resumption() {
                 true => Some(self.clocks.name.clone()),
-                false => former_node.map(|name| name.to_string()),
+                // A node can be elected without ever beginning a term.
+                false => self
+                    .reports
+                    .writer_of(takeover.previous_head.epoch)
+                    .or(former_node.map(|name| name.to_string())),
             },
             stepped_down: resignation.map(|resignation| resignation.stepped_down),
             previous_primary,

@@ -172,6 +172,13 @@ impl ReportStore {
         Ok(())
     }
 
+    /// The node that reported the beginning of a term.
+    pub(crate) fn writer_of(&self, epoch: u64) -> Option<String> {
+        let cache = self.lock();
+        let (_, text) = cache.by_key.iter().find(|(key, _)| key.epoch == epoch)?;
+        Some(parse_header(text)?.node)
+    }
+
     fn lock_directory(&self) -> MutexGuard<'_, PathBuf> {
         self.directory.lock().expect("the reports lock is not poisoned")
     }

@@ -170,7 +170,7 @@ mod tests {
         assert_ne!(encrypted[0][NONCE_AT..TAG_AT], encrypted[1][NONCE_AT..TAG_AT]);
         assert!(other_cipher.decrypt(&set, &encrypted[0]).is_err());
         set.destroy(&[1], &[], None, usize::MAX).unwrap();
-        let decrypted = encrypted.map(|it| cipher.decrypt(&set, &it).unwrap());
+        let decrypted = Vec::from_iter(encrypted.iter().map(|it| cipher.decrypt(&set, it).unwrap()));
         assert_eq!(decrypted, [None, None, None, Some(b"Anna".to_vec())]);
         let mixed = cipher.encrypt_each(&set, &[text(&[3, 2, 1]), text(&[9])]);
         assert_eq!(mixed[0], None);

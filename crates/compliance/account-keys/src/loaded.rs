@@ -219,11 +219,11 @@ mod tests {
             let after_crash = open(0).get(id).unwrap();
             open(u64::MAX).synchronize(id, &[], &erased, true).unwrap();
             let after_retry = open(0).get(id).unwrap();
-            assert!(erased.iter().all(|it| after_retry.key(*it).is_none()));
+            assert!(erased.iter().all(|it| after_retry.keys(&[*it])[0].is_none()));
             for other in erased[2] + 1..200 {
-                assert!(original.key(other).is_some());
-                assert_eq!(after_crash.key(other), original.key(other));
-                assert_eq!(after_retry.key(other), original.key(other));
+                assert!(original.keys(&[other])[0].is_some());
+                assert_eq!(after_crash.keys(&[other])[0], original.keys(&[other])[0]);
+                assert_eq!(after_retry.keys(&[other])[0], original.keys(&[other])[0]);
             }
         }
         assert!((8..16).contains(&crashes), "{crashes}");

@@ -179,7 +179,9 @@ mod tests {
                 let expected = Tree::derive_each(&[(&intact, *other)])[0].filter(|_| other_index > index);
                 assert_eq!(Tree::derive_each(&[(&tree, *other)])[0], expected);
             }
-            let descend = |node: &Subtree| (node.height > 0).then(|| node.split(*leaf).0);
+            let descend = |node: &Subtree| {
+                (node.height > 0).then(|| node.split(&sha256_each(&[[&node.seed, &[]]])[0], *leaf).0)
+            };
             for node in std::iter::successors(Some(intact.0[0]), descend) {
                 assert!(!bytes.windows(16).any(|it| it == node.seed));
             }

@@ -220,6 +220,7 @@ impl Service {
         let (privacy, now) = (controls.privacy(), now_ns().max(self.node.ledger_time().0));
         if privacy.keys().is_none_or(|keys| keys.is_inherited)
             || !self.node.is_first_writer()
+            || self.node.clock().is_in_doubt()
             || controls.case_that_suspends_destruction().is_some()
             || progress.checked.is_current(&privacy.revision(), CHECK_INTERVAL)
         {

@@ -38,6 +38,7 @@ impl Service {
                 .last_expiry()
                 .is_some_and(|(at, _)| now_ns() < days_after(at, 1))
             || !self.node.is_first_writer()
+            || self.node.clock().is_in_doubt()
         {
             return Ok(());
         }

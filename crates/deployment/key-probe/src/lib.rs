@@ -2,10 +2,10 @@
 
 use account_keys::{AccountKeys, CredentialState};
 use metrics::{Collector, Exposition};
-use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown, TaskRunner};
+use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown, TaskRunner, lock};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 use storage::{FileSystem, KeyFile};
 
@@ -16,8 +16,15 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The outcome of the last probe.
 #[derive(Debug, Default)]
 pub struct ProbeStatus {
-    is_failing: AtomicBool,
+    error: Mutex<Option<String>>,
     is_expiring: AtomicBool,
+}
+
+impl ProbeStatus {
+    /// Why the last probe failed.
+    pub fn error(&self) -> Option<String> {
+        lock(&self.error).clone()
+    }
 }
 
 /// Starts probing the provider of the key file at `path`, and the store of `account_keys`.
@@ -67,9 +74,7 @@ impl ProbeTask {
         for error in results.iter().filter_map(|result| result.as_ref().err()) {
             tracing::error!(code = "KEY-0016", %error, "this process could not load its keys after a restart");
         }
-        self.status
-            .is_failing
-            .store(results.iter().any(Result::is_err), Relaxed);
+        *lock(&self.status.error) = results.iter().find_map(|it| it.as_ref().err().cloned());
         self.status
             .is_expiring
             .store(results.contains(&Ok(CredentialState::Expiring)), Relaxed);
@@ -88,7 +93,7 @@ impl BackgroundTask for ProbeTask {
             self.modified = modified;
             self.due = Instant::now() + PROBE_INTERVAL;
         }
-        NextRun::polling(POLL_INTERVAL, self.status.is_failing.load(Relaxed))
+        NextRun::polling(POLL_INTERVAL, self.status.error().is_some())
     }
 }
 
@@ -99,7 +104,7 @@ impl Collector for ProbeStatus {
                 "shanraq_key_provider_failing",
                 "1 while the process could not load its keys after a restart.",
             )
-            .value(u8::from(self.is_failing.load(Relaxed)));
+            .value(u8::from(self.error().is_some()));
         exposition
             .gauge(
                 "shanraq_vault_token_expiring",

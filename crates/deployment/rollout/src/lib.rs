@@ -20,6 +20,7 @@ pub mod helm;
 pub mod host_manager;
 pub mod http;
 mod mail;
+mod node_problems;
 mod plan;
 mod pods;
 mod postgres_upgrade;
@@ -44,6 +45,7 @@ pub use external_postgres::ExternalDatabases;
 pub use firewall::{FirewallState, check_firewalls, install_firewall};
 pub use handover::{Handover, hand_over};
 pub use host_manager::{HostManager, Systemd, is_this_machine, ssh_command};
+pub use node_problems::node_problems;
 pub use pods::PodRollout;
 pub use postgres_upgrade::{PostgresUpgrade, PostgresUpgradeGoal};
 pub use regions::{

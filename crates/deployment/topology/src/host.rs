@@ -37,7 +37,7 @@ pub fn lookup_user(name: &str) -> Result<User, TopologyError> {
         }
     }
     let problem = format!("there is no user {name}; install the package that creates this user");
-    Err(TopologyError::damaged(file, problem))
+    Err(TopologyError::field("this machine", problem))
 }
 
 /// Changes the owner of a file or directory.

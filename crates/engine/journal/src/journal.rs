@@ -149,6 +149,11 @@ pub trait BlockReader: Send + Sync {
         Ok(self.read(height)?.hash == hash)
     }
 
+    /// This reader, if the journal is in local files.
+    fn as_local(&self) -> Option<&crate::LocalReader> {
+        None
+    }
+
     /// The heights among which the last block that begins at or before `at` lies, if the reader knows any
     /// bounds. A search within them reads no pruned block needlessly.
     fn search_bounds(&self, _at: TimestampNs) -> Option<RangeInclusive<Height>> {

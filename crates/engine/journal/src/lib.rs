@@ -33,8 +33,8 @@ pub use header::{FORMAT_VERSION, HEADER_BYTES, Header, SALT_BYTES};
 pub use import::{BlockCopy, Import};
 pub use journal::*;
 pub use local::{
-    CompactStatus, LocalJournal, LocalOptions, PrepareStatus, Recovered, SegmentCompactor, SegmentPreparer,
-    TornTail, has_segments,
+    CompactStatus, JournalWatch, LocalJournal, LocalOptions, LocalReader, PrepareStatus, Recovered,
+    SegmentCompactor, SegmentPreparer, TornTail, has_segments,
 };
 pub use plain::{BookedTransfer, HASHED_FIELDS_BYTES, PlainBlock};
 pub use pruned::{PrunedBlocks, PrunedRange};

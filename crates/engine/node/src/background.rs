@@ -1,13 +1,14 @@
 //! Background work off the request path: low-priority index flushes, merges and snapshots, preallocation of
 //! the next journal segment, and monitoring of free disk space.
 
-use crate::NodeError;
 use crate::inbox::StorageArea;
 use crate::indexer::IndexerMessage;
+use crate::journal_loss::LossMonitor;
 use crate::priority::Priority;
 use crate::shared::SharedState;
 use crate::snapshots::{self, SnapshotPosition};
 use crate::throttle::BacklogThrottle;
+use crate::{NodeError, SystemClock};
 use crossbeam_channel::{Receiver, Sender};
 use history::{HistoryError, Job, Position, Throttle};
 use journal::{JournalError, PrepareStatus, SegmentPreparer};
@@ -144,12 +145,27 @@ pub struct DiskMonitor {
 }
 
 impl DiskMonitor {
-    /// Runs the checks periodically until `stop` is closed.
-    pub fn run(&self, shared: &SharedState, stop: &Receiver<()>) -> Result<(), NodeError> {
+    /// Watches the disk, the journal and the clock until `stop` is closed.
+    pub(crate) fn run(
+        &self,
+        shared: &SharedState,
+        clock: &SystemClock,
+        mut journal: Option<LossMonitor>,
+        stop: &Receiver<()>,
+    ) -> Result<(), NodeError> {
         Priority::Indexing.apply();
+        let mut is_journal_lost = || journal.as_mut().is_some_and(|it| it.check(shared));
+        let mut steps = 0;
         loop {
-            let interval = match self.step(shared)? {
-                Some(PrepareStatus::InProgress) => PREALLOCATION_POLL_INTERVAL,
+            clock.confirm_if_synchronized();
+            // The sequencer sleeps until its next work is due by the clock.
+            let steps_now = clock.steps();
+            if std::mem::replace(&mut steps, steps_now) != steps_now {
+                shared.inbox.wake();
+            }
+            let interval = match (!is_journal_lost()).then(|| self.step(shared)) {
+                Some(Ok(Some(PrepareStatus::InProgress))) => PREALLOCATION_POLL_INTERVAL,
+                Some(Err(error)) if !is_journal_lost() => return Err(error),
                 _ => DISK_POLL_INTERVAL,
             };
             if stop

@@ -1,33 +1,22 @@
 //! Deep health checks of a node. The checks must not repair anything or make lasting changes.
 
-use crate::Node;
 use crate::clock::JUMP_THRESHOLD;
+use crate::inbox::StorageArea;
+use crate::problems::{self, Problems};
+use crate::{Clock as _, Node, SystemClock};
 use ledger::Height;
-use std::fmt;
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use storage::{FileSystem, KeyFile};
 
 /// A probe file that is written, read back and deleted in the data directory.
 const PROBE_FILE_NAME: &str = "health-probe";
 /// How many of the most recent blocks the chain check reads.
 const BLOCKS_TO_CHECK: u64 = 2;
-
-/// A failed health check.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HealthFailure {
-    /// `disk`, `clock`, `chain`, `keys` or `lag`.
-    pub check: &'static str,
-    /// Human-readable reason. Never contains ledger data.
-    pub reason: String,
-}
-
-impl fmt::Display for HealthFailure {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}: {}", self.check, self.reason)
-    }
-}
+/// Allows for the skew between a follower's clock and the writer's.
+const HEAD_AHEAD_MAX_NS: u64 = 5_000_000_000;
 
 /// The paths that the health checks test.
 pub struct NodePaths {
@@ -36,32 +25,77 @@ pub struct NodePaths {
 }
 
 impl Node {
-    /// Checks the disk, the clock, the end of the chain, the key file and the index. Blocks on disk I/O.
+    /// The node's active problems.
     #[must_use]
-    pub fn health_failures(&self) -> Vec<HealthFailure> {
-        let paths = self.paths();
-        let results = [
-            ("disk", check_disk(&paths.directory)),
-            ("clock", self.check_clock()),
-            ("chain", self.check_chain()),
-            ("keys", self.check_keys(&paths.key_file)),
-            ("lag", self.check_index()),
-        ];
-        let to_failure = |(check, result): (_, Result<(), String>)| {
-            let reason = result.err()?;
-            Some(HealthFailure { check, reason })
-        };
-        results.into_iter().filter_map(to_failure).collect()
+    pub fn problems(&self) -> &Problems {
+        &self.shared().problems
     }
 
-    fn check_clock(&self) -> Result<(), String> {
-        match self.clock().wall_clock_offset() {
-            offset if offset > JUMP_THRESHOLD => Err(format!(
-                "the system clock jumped: block timestamps are off by {} ms",
-                offset.as_millis()
-            )),
-            _ => Ok(()),
+    /// Ends [`crate::NodeOptions::pauses_schedule`].
+    pub fn resume_schedule(&self) {
+        self.shared().is_schedule_paused.store(false, Ordering::Relaxed);
+        self.shared().inbox.wake();
+    }
+
+    /// Checks the disk, the end of the chain and the key file. Blocks on I/O. Returns whether all have passed.
+    pub fn probe_health(&self) -> bool {
+        let paths = self.paths();
+        let mut has_passed = true;
+        for (kind, result) in [
+            (&problems::DISK_FAILING, check_disk(&paths.directory)),
+            (&problems::HEAD_UNREADABLE, self.check_chain()),
+            (&problems::KEY_FILE_UNUSABLE, self.check_keys(&paths.key_file)),
+        ] {
+            has_passed &= result.is_ok();
+            self.problems().set(kind, result.err());
         }
+        has_passed
+    }
+
+    /// Updates the problems that show in the node's memory. It never waits for I/O.
+    pub fn refresh_problems(&self) {
+        let (shared, list) = (self.shared(), self.problems());
+        let cause_if = |is_active: bool, cause: &str| is_active.then(|| cause.to_owned());
+        let (time, head) = (self.clock().now(), self.written_head().timestamp);
+        let (offset, wall) = (self.clock().wall_clock_offset(), SystemClock::wall_clock_now());
+        let jump = || format!("the system clock says {wall}, but the ledger's time is {time}");
+        list.set(&problems::CLOCK_JUMPED, (offset > JUMP_THRESHOLD).then(jump));
+        let future = || format!("the last entry is dated {head}, in the future of the system clock's {wall}");
+        list.set(
+            &problems::HEAD_IN_FUTURE,
+            (head.0 > wall.0 + HEAD_AHEAD_MAX_NS).then(future),
+        );
+        let full = cause_if(
+            shared.inbox.is_full(StorageArea::OwnDisk),
+            "the disk of the data directory is full, so writes are refused",
+        );
+        let full = full.or(cause_if(
+            self.journal_is_full(),
+            "the journal's disk is full, so writes are refused",
+        ));
+        list.set(&problems::STORAGE_FULL, full);
+        list.set(&problems::LAGGING, shared.write_blocker().map(str::to_owned));
+        list.set(
+            &problems::DATABASE_REFUSES,
+            cause_if(
+                shared.journal_is_unresponsive(),
+                "PostgreSQL does not respond, or too few standbys acknowledge commits",
+            ),
+        );
+        list.set(&problems::ACCOUNT_KEYS_MISSING, self.missing_account_keys());
+    }
+
+    fn missing_account_keys(&self) -> Option<String> {
+        let (in_use, keys) = (self.controls().privacy().keys()?, self.account_keys());
+        keys.loaded()
+            .is_none_or(|set| set.id() != in_use.id)
+            .then(|| match keys.store() {
+                Ok(store) => format!(
+                    "privacy is on, but the account keys cannot be loaded from the key store {}",
+                    store.describe()
+                ),
+                Err(_) => "privacy is on, but the node has no key store".to_owned(),
+            })
     }
 
     /// Decrypts each block and verifies its hash and its link to the previous block.
@@ -92,11 +126,6 @@ impl Node {
             true => Ok(()),
             false => Err("the key file does not contain this node's current data key".to_owned()),
         }
-    }
-
-    fn check_index(&self) -> Result<(), String> {
-        self.write_blocker()
-            .map_or(Ok(()), |reason| Err(reason.to_owned()))
     }
 }
 

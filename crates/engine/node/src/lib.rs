@@ -18,6 +18,8 @@ mod idempotency;
 mod import_locks;
 mod inbox;
 mod indexer;
+mod journal_loss;
+mod kernel_clock;
 mod lent_ledger;
 mod limits;
 mod messages;
@@ -29,6 +31,7 @@ mod outbox;
 mod outcome_pool;
 mod preconditions;
 mod priority;
+pub mod problems;
 mod reads;
 mod rebuild;
 mod recent;
@@ -51,13 +54,12 @@ mod verify;
 
 pub use account_keys::ACCOUNTS_MAX as ACCOUNTS_PER_TEXT_MAX;
 pub use checkpoint::Checkpoint;
-pub use clock::{Clock, SystemClock};
+pub use clock::{CLOCK_GAP_MAX, Clock, SystemClock};
 pub use clock_agreement::{
     AHEAD_MAX, ClockOffset, ClockReadings, ClockReference, ClockVerdict, check_clocks, lag_behind_majority,
 };
 pub use cluster::{ClusterView, MemberAddress, WriterLocation};
 pub use error::{NodeError, STEPPED_DOWN_EXIT_CODE};
-pub use health::HealthFailure;
 pub use idempotency::{
     CLAIMS_SINCE, claim_command, claim_extensions, claim_in, fails_validation, is_marker_command,
     marker_command, markers_in,

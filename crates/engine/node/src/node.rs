@@ -207,7 +207,10 @@ impl Node {
             StartMode::Writer { term, .. } => shared.epoch.store(term.epoch, Ordering::Relaxed),
             StartMode::Follower { .. } => shared.inbox.set_follower(true),
         }
-        let clock = Arc::new(SystemClock::default());
+        let clock = options.clock.clone().unwrap_or_default();
+        if let Some(gap_max) = options.clock_gap_max {
+            clock.compare_with_journal(source.head.timestamp, gap_max);
+        }
         let inner = Inner {
             shared: shared.clone(),
             clock: clock.clone(),
@@ -242,14 +245,13 @@ impl Node {
         &self.inner.paths
     }
 
-    /// The local problem (disk or index) that would prevent this node from writing, if any.
-    pub(crate) fn write_blocker(&self) -> Option<&'static str> {
-        self.inner.shared.write_blocker()
+    pub(crate) fn shared(&self) -> &SharedState {
+        &self.inner.shared
     }
 
     /// The clock that timestamps this node's blocks while it is the writer.
     #[must_use]
-    pub fn clock(&self) -> &SystemClock {
+    pub fn clock(&self) -> &Arc<SystemClock> {
         &self.inner.clock
     }
 
@@ -353,6 +355,7 @@ impl Node {
     ) -> Result<PendingReply, SubmitError> {
         if self.inner.shared.journal_is_unresponsive()
             || self.was_rolled_back()
+            || self.problems().write_stopper().is_some()
             || self.inner.shared.gate.is_refused()
         {
             return Err(SubmitError::Unavailable {
@@ -434,8 +437,14 @@ impl Node {
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         let shared = &self.inner.shared;
+        let stopper = shared
+            .problems
+            .write_stopper()
+            .map(|it| format!("{} ({})", it.title, it.code));
         let reason = if shared.inbox.is_stopping() {
             "the node is shutting down"
+        } else if let Some(reason) = &stopper {
+            reason
         } else if shared.inbox.is_follower() {
             "the node follows another writer"
         } else if shared.gate.is_refused() {
@@ -614,7 +623,10 @@ impl Node {
 
 /// Locks a data directory. Fails if a restore or migration into it is incomplete.
 pub(crate) fn lock_directory(directory: &Path) -> Result<DirectoryLock, NodeError> {
-    let lock = DirectoryLock::acquire(directory);
+    checked_lock(directory, DirectoryLock::acquire(directory))
+}
+
+pub(crate) fn checked_lock<T>(directory: &Path, lock: std::io::Result<T>) -> Result<T, NodeError> {
     DataLayout::new(&NodeOptions::new(directory)).require_complete()?;
     lock.map_err(|source| match source.kind() {
         std::io::ErrorKind::WouldBlock => NodeError::Locked {

@@ -1,6 +1,6 @@
 //! Node options and their defaults.
 
-use crate::CheckpointSource;
+use crate::{CheckpointSource, SystemClock};
 use account_keys::KeyStore;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,6 +14,14 @@ pub struct NodeOptions {
     pub shard: u32,
     /// Whether a new writer catches up with shard 0 before it moves money.
     pub catches_up: bool,
+    /// Whether nothing expires or runs by schedule until [`crate::Node::resume_schedule`].
+    pub pauses_schedule: bool,
+    /// Shards in one process share a clock. By default, the node has its own.
+    pub clock: Option<Arc<SystemClock>>,
+    /// The longest time between the journal's head and a start that needs no confirmation. `None` if peers check the clock.
+    pub clock_gap_max: Option<std::time::Duration>,
+    /// Where a verification keeps its files; defaults to `verify.tmp` in the data directory.
+    pub scratch_directory: Option<PathBuf>,
     /// The data key file; defaults to `keys` in the data directory.
     pub key_file: Option<PathBuf>,
     /// Where the account keys are kept, if privacy is to be used.
@@ -57,6 +65,10 @@ impl NodeOptions {
             directory: directory.into(),
             shard: 0,
             catches_up: false,
+            pauses_schedule: false,
+            clock: None,
+            clock_gap_max: None,
+            scratch_directory: None,
             key_file: None,
             key_store: None,
             checkpoint_source: None,

@@ -14,13 +14,14 @@ use crossbeam_channel::Sender;
 use history::Reader;
 use journal::Draft;
 use ledger::TimestampNs;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 /// The most events applied before the inbox is polled again, so that reads and commits do not wait behind a
 /// flood of writes.
 const EVENTS_PER_STEP: usize = 2_048;
-/// The retry delay suggested to a client whose write was rejected because the disk is full.
-const STORAGE_FULL_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The retry delay suggested to a client whose write was rejected because the node cannot write.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The sequencer and its queued input, driven by the sequencer thread or by the simulator.
 pub struct SequencerLoop {
@@ -89,7 +90,9 @@ impl SequencerLoop {
         sequencer.is_gate_closed = shared.gate.is_closed();
         sequencer.observe_outages(shared);
         let now = clock.now();
-        let can_write = !shared.inbox.is_storage_full() && !shared.index_is_behind();
+        let can_write = write_refusal(shared).is_none()
+            && !shared.index_is_behind()
+            && !shared.is_schedule_paused.load(Relaxed);
         // Expire holds first: a write must not fail because of an expired hold, nor starve expiry by filling
         // every block.
         if can_write && !sequencer.is_full() {
@@ -168,8 +171,8 @@ fn process_writes(
     if queue.is_empty() {
         return Ok(());
     }
-    if shared.inbox.is_storage_full() {
-        reject_queued_writes(queue, shared, clock.instant());
+    if let Some(error) = write_refusal(shared) {
+        reject_queued_writes(queue, shared, clock.instant(), &error);
         return Ok(());
     }
     let mut events = 0;
@@ -194,15 +197,24 @@ fn process_writes(
     Ok(())
 }
 
-/// Rejects writes that were queued before the disk filled up. They would otherwise wait until their
+fn write_refusal(shared: &SharedState) -> Option<SubmitError> {
+    let retry_after = RETRY_DELAY;
+    match shared.problems.write_stopper() {
+        Some(_) => Some(SubmitError::Unavailable { retry_after }),
+        None => shared
+            .inbox
+            .is_storage_full()
+            .then_some(SubmitError::StorageFull { retry_after }),
+    }
+}
+
+/// Rejects writes that were queued before writing had to stop. They would otherwise wait until their
 /// deadlines.
-fn reject_queued_writes(queue: &mut FairQueue, shared: &SharedState, now: Instant) {
+fn reject_queued_writes(queue: &mut FairQueue, shared: &SharedState, now: Instant, error: &SubmitError) {
     while let Some(write) = queue.pop() {
         shared.inbox.mark_dequeued(&write, now);
         // The client may have gone away, which is harmless.
-        write.reply.send(Err(SubmitError::StorageFull {
-            retry_after: STORAGE_FULL_RETRY_DELAY,
-        }));
+        write.reply.send(Err(error.clone()));
     }
 }
 

@@ -84,6 +84,9 @@ pub struct SharedState {
     /// This writer's final messages to other shards.
     pub outbox: Outbox,
     pub(crate) gate: GateState,
+    pub(crate) problems: crate::problems::Problems,
+    /// See [`NodeOptions::pauses_schedule`].
+    pub(crate) is_schedule_paused: AtomicBool,
 }
 
 /// The time of the latest occurrence of an event, shared between threads.
@@ -192,6 +195,8 @@ impl SharedState {
             open_attempts: AtomicUsize::new(recovered.state.shards().map_or(0, |it| it.open_attempts())),
             outbox: Outbox::default(),
             gate: GateState::new(options.catches_up),
+            problems: Default::default(),
+            is_schedule_paused: options.pauses_schedule.into(),
         }
     }
 

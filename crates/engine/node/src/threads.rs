@@ -12,6 +12,7 @@ use crate::error::stop_process;
 use crate::follower::{Follower, run_follower};
 use crate::inbox::Promotion;
 use crate::indexer::{INDEXER_ALIVE, IndexerMessage, run_indexer};
+use crate::journal_loss::LossMonitor;
 use crate::priority::Priority;
 use crate::rebuild::run_flushes;
 use crate::recovery::{DataLayout, Recovered, discard_damaged_index};
@@ -139,6 +140,14 @@ pub fn start_threads(
         },
         reserve_bytes: options.disk_reserve_bytes,
     };
+    let loss_monitor = match &start_mode {
+        StartMode::Writer { journal, .. } => journal
+            .reader()
+            .as_local()
+            .map(|it| LossMonitor::new(it.clone(), &options.directory)),
+        StartMode::Follower { .. } => None,
+    };
+    let watched_clock = clock.clone();
     let merge_worker = BackgroundWorker {
         storage: storage.clone(),
         snapshot_directory: DataLayout::new(options).snapshots,
@@ -195,7 +204,7 @@ pub fn start_threads(
         )
     })?;
     let disk_thread = spawn("disk", &on_fatal, move || {
-        disk_monitor.run(&disk_shared, &disk_stop_signal)
+        disk_monitor.run(&disk_shared, &watched_clock, loss_monitor, &disk_stop_signal)
     })?;
     let sequencer_on_fatal = on_fatal.clone();
     let sequencer = spawn("sequencer", &on_fatal, move || {

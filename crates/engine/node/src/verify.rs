@@ -117,13 +117,23 @@ pub fn verify_with_storage(
             source,
         });
     }
-    let _lock = crate::node::lock_directory(&options.directory)?;
+    let _lock = crate::node::checked_lock(
+        &options.directory,
+        storage::DirectoryLock::acquire_for_reading(&options.directory),
+    )?;
     let keys = KeyRing::read_file(&**storage, &layout.key_file)?;
-    let scratch_directory = options.directory.join("verify.tmp");
+    let scratch_directory = options
+        .scratch_directory
+        .clone()
+        .unwrap_or_else(|| options.directory.join("verify.tmp"));
+    let source = match options.scratch_directory {
+        Some(_) => Arc::new(storage::ReadOnlyFileSystem),
+        None => storage.clone(),
+    };
     let was_interrupted = scratch_directory.exists();
     let mut attempt = || {
         let verification = Verification::new(storage, options, &scratch_directory, &keys)?;
-        verification.run(storage, &layout, (&keys, ShardId(options.shard)), &mut progress)
+        verification.run(&source, &layout, (&keys, ShardId(options.shard)), &mut progress)
     };
     let mut result = attempt();
     if was_interrupted && !result.as_ref().is_ok_and(VerifyReport::is_ok) {

@@ -116,7 +116,7 @@ impl State {
             self.records.record_refunds(outcome);
         }
         if let CommandBody::CreateTransfers(events) = &command.body
-            && origin.at.0 / DAY_NS == now.0 / DAY_NS
+            && origin.at.0 / DAY_NS >= now.0 / DAY_NS
         {
             // A restore must not renew the maker's daily total.
             let transfers = GuardedCommand::Transfers {

@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -38,6 +38,11 @@ pub trait StorageFile: Send + Sync {
     /// # Errors
     /// Any I/O error.
     fn set_length(&self, length: u64) -> io::Result<()>;
+
+    /// Whether `path` still names this file.
+    fn is_at(&self, _path: &Path) -> bool {
+        true
+    }
 }
 
 /// The file system operations that Shanraq needs. Paths are absolute or relative to the working directory.
@@ -101,6 +106,11 @@ pub trait Storage: Send + Sync + 'static {
     /// # Errors
     /// Any I/O error.
     fn available_bytes(&self, directory: &Path) -> io::Result<u64>;
+
+    /// Whether files can only be read.
+    fn is_read_only(&self) -> bool {
+        false
+    }
 
     /// Reads a whole file.
     ///
@@ -179,6 +189,13 @@ impl StorageFile for File {
 
     fn set_length(&self, length: u64) -> io::Result<()> {
         self.set_len(length)
+    }
+
+    fn is_at(&self, path: &Path) -> bool {
+        let identity = |it: std::fs::Metadata| (it.dev(), it.ino());
+        self.metadata()
+            .map(identity)
+            .is_ok_and(|own| path.metadata().map(identity).is_ok_and(|it| it == own))
     }
 }
 
@@ -294,6 +311,25 @@ impl DirectoryLock {
             .open(&path)?;
         rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive)?;
         Ok(Self { _file: file, path })
+    }
+
+    /// Like [`Self::acquire`], but needs no write access. Returns `None` if there is no lock file, and so no holder.
+    ///
+    /// # Errors
+    /// As [`Self::acquire`].
+    pub fn acquire_for_reading(directory: &Path) -> io::Result<Option<Self>> {
+        let path = directory.join("lock");
+        // NFS grants an exclusive lock only on a file that is open for writing.
+        let (file, operation) = match OpenOptions::new().write(true).open(&path) {
+            Ok(file) => (file, rustix::fs::FlockOperation::NonBlockingLockExclusive),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(_) => (
+                File::open(&path)?,
+                rustix::fs::FlockOperation::NonBlockingLockShared,
+            ),
+        };
+        rustix::fs::flock(&file, operation)?;
+        Ok(Some(Self { _file: file, path }))
     }
 
     /// The lock file.

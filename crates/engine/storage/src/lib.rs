@@ -12,6 +12,7 @@ mod key_ring;
 mod key_ring_tests;
 mod keys;
 mod proof;
+mod read_only;
 
 pub use access_key::{
     StoredAccessKey, access_mac, derive_access_mac_key, generate_access_key, split_access_key,
@@ -21,3 +22,4 @@ pub use key_file::{KeyFile, KeyState, ProviderSettings, StoredKey};
 pub use key_ring::{Derived, KeyRing, KeyRingStatus, KeyStatus, KeyUnwrapper, set_key_unwrapper};
 pub use keys::{DataKey, KeyError, KeyId, NONCE_BYTES, Nonce, TAG_BYTES, hex};
 pub use proof::{first_administrator_proofs, member_proofs, monitor_keys, recovery_proofs};
+pub use read_only::ReadOnlyFileSystem;

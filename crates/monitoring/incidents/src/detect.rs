@@ -96,7 +96,7 @@ impl Records {
             "first_term" => ("The ledger started", true),
             "handed_over" => ("The writer handed over", true),
             "primary_changed" => ("PostgreSQL failed over", false),
-            "stepped_down" => ("The writer lost its journal and stepped down", false),
+            "stepped_down" => ("The writer could not reach PostgreSQL and stepped down", false),
             "lease_lost" => ("The writer was lost", false),
             _ => ("The writer stopped", false),
         };

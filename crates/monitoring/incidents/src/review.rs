@@ -48,9 +48,31 @@ impl Records {
             );
         }
         text += "\n## Timeline\n\n| Time | Who | What |\n| --- | --- | --- |\n";
-        for entry in self.timeline(incident) {
+        let (entries, mut counts) = (
+            self.timeline(incident),
+            std::collections::BTreeMap::<&str, usize>::new(),
+        );
+        for entry in entries.iter().filter(|it| it.by.is_none()) {
+            *counts.entry(&entry.text).or_default() += 1;
+        }
+        for entry in entries {
+            // A service that keeps restarting would otherwise fill the table.
+            let repeats = match entry
+                .by
+                .as_ref()
+                .map_or_else(|| counts.remove(entry.text.as_str()), |_| Some(1))
+            {
+                None => continue,
+                Some(1) => String::new(),
+                Some(count) => format!(" ({count} times in all)"),
+            };
             let by = escape(entry.by.as_deref().unwrap_or_default());
-            let _ = writeln!(text, "| {} | {by} | {} |", time(entry.at), escape(&entry.text));
+            let _ = writeln!(
+                text,
+                "| {} | {by} | {}{repeats} |",
+                time(entry.at),
+                escape(&entry.text)
+            );
         }
         text
     }

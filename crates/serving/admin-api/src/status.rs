@@ -9,7 +9,7 @@ use api::rest::input::Input;
 use api::rest::params;
 use api::rest::reply::{RestResult, Untyped, rendered_response, with_content_type};
 use api::service::call::Call;
-use api::service::readiness::{ReadinessRole, failed_health_checks, is_ready};
+use api::service::readiness::{ReadinessRole, active_problems, failed_health_checks, is_ready};
 use api::service::state::ApiState;
 use api::views;
 use api_types::hand_written::{Health, NodeStatus, Ready, Report, ReportList};
@@ -50,6 +50,10 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
             .rest(RestBinding::new("POST", "/cluster/activate")
                 .parameters(&["RulesVersion"]).error_statuses(&[400, 503, 504]))
             .handler(activate_rules),
+        Operation::new(AnyNode, Permission::Operate, "confirmClock", "Confirm this node's system clock, so that the ledger's time follows it at once.")
+            .on_shard(RequiredShard::Any).changes_state()
+            .rest(RestBinding::new("POST", "/cluster/confirm-clock").error_statuses(&[400, 503]))
+            .handler(confirm_clock),
         // The writer generates the reports, so it has the newest.
         Operation::new(Writer, Permission::Watch, "reports", "List the reports on writer changes, newest first.")
             .on_shard(RequiredShard::Any)
@@ -110,9 +114,15 @@ async fn ready(state: ApiState, _: Call, input: Input) -> RestResult<Ready> {
         return Err(ApiError::NotFound("reader that accepts new connections"));
     }
     if !is_ready(&state, role) {
-        return Err(ApiError::Unavailable {
-            retry_after: std::time::Duration::from_secs(1),
-        });
+        let status = state.gateway.status();
+        return Err(
+            match status.writable || status.is_follower && !state.gateway.has_stopped_writing() {
+                true => ApiError::Unavailable {
+                    retry_after: std::time::Duration::from_secs(1),
+                },
+                false => ApiError::NotReady(status.unwritable_reason),
+            },
+        );
     }
     rendered_response(&views::Readiness::from(&state.gateway.status()))
 }
@@ -134,6 +144,7 @@ fn status_response(state: &ApiState) -> RestResult<NodeStatus> {
         name,
         &writer,
         state.config.settings.get(),
+        active_problems(state),
     ))
 }
 
@@ -154,7 +165,18 @@ async fn handover(state: ApiState, _: Call, input: Input) -> RestResult<NodeStat
         Some(cluster.members.name()),
         &cluster.members.writer(),
         state.config.settings.get(),
+        active_problems(&state),
     ))
+}
+
+async fn confirm_clock(state: ApiState, _: Call, input: Input) -> RestResult<NodeStatus> {
+    params::parse_query(input.uri.query(), &[])?;
+    match state.gateway.clock().confirm() {
+        true => status_response(&state),
+        false => Err(ApiError::Unhealthy(
+            "Its clock is ahead of the other members', and was not confirmed".to_owned(),
+        )),
+    }
 }
 
 /// The reports on writer changes, newest first.
@@ -192,6 +214,12 @@ async fn metrics(state: ApiState, _: Call, input: Input) -> RestResult<Untyped> 
     state.deliveries.write_metrics(&mut exposition);
     state.metrics.write(&mut exposition);
     state.config.tasks.write(&mut exposition);
+    let codes: std::collections::BTreeSet<_> =
+        active_problems(&state).iter().map(|it| it.kind.code).collect();
+    let mut problems = exposition.gauge("shanraq_problem", "1 for the code of each active problem.");
+    codes
+        .into_iter()
+        .for_each(|code| problems.labelled(&[("code", code)], 1));
     if let Some(cluster) = &state.cluster {
         cluster
             .read_balancer

@@ -43,6 +43,7 @@ pub mod ledgers;
 pub mod payment_files;
 pub mod payments;
 pub mod privacy;
+pub mod problems;
 pub mod queries;
 pub mod recovery;
 pub mod reports;

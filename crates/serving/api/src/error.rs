@@ -109,6 +109,9 @@ pub enum ApiError {
     /// The node cannot serve the request right now, for example because there is no writer.
     #[error("the node cannot accept this kind of request right now; nothing was done")]
     Unavailable { retry_after: Duration },
+    /// A readiness check has failed. Anybody may see the reason.
+    #[error("the node is not ready: {0}")]
+    NotReady(String),
     /// The request needs both regions, and the partner is gone.
     #[error(
         "the request must be stored in both regions, but the partner region is unavailable; nothing was done"
@@ -386,7 +389,7 @@ impl ApiError {
             Self::AccountNotFound | Self::UnknownAccount { .. } => problem_type("API-0007", "account-not-found", "The account does not exist", S::NOT_FOUND, Code::NotFound),
             Self::InvalidTransaction(_) => problem_type("API-0008", "invalid-transaction", "The postings do not form a valid transaction", S::UNPROCESSABLE_ENTITY, Code::InvalidArgument),
             Self::Overloaded { .. } => problem_type("API-0009", "overloaded", "Overloaded", S::TOO_MANY_REQUESTS, Code::ResourceExhausted),
-            Self::Unavailable { .. } | Self::ShardUnavailable(_) => problem_type("API-0010", "unavailable", "Unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
+            Self::Unavailable { .. } | Self::NotReady(_) | Self::ShardUnavailable(_) => problem_type("API-0010", "unavailable", "Unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::PartnerUnavailable => problem_type("API-0065", "partner-unavailable", "The partner region is unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::NoRegions => problem_type("API-0066", "no-regions", "The cluster has no regions", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::StorageFull { .. } => problem_type("API-0011", "storage-full", "Storage is full", S::SERVICE_UNAVAILABLE, Code::Unavailable),
@@ -470,6 +473,7 @@ impl ApiError {
             | Self::StorageFull { retry_after }
             | Self::TooManyLogins { retry_after } => Some(*retry_after),
             Self::Unhealthy(_)
+            | Self::NotReady(_)
             | Self::AuditUnavailable(_)
             | Self::PartnerUnavailable
             | Self::ShardUnavailable(_)

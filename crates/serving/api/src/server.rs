@@ -232,6 +232,7 @@ async fn run(
     let mut tasks = AsyncTasks::new(&config.tasks);
     state.start_recording_activity(&mut tasks);
     if !config.is_read_only {
+        crate::service::readiness::start_watching_problems(&state, &mut tasks);
         state.start_audit_tasks(&mut tasks);
         state.gateway.start_compliance_tasks(&mut tasks);
         state.gateway.start_activating_rules(&mut tasks);

@@ -7,6 +7,7 @@ use crate::service::settings::SettingsStatus;
 use api_types::accounts::{Balance, NetBalance, Side, Totals};
 use api_types::ledgers::{Ledger, TrialBalance, TrialBalanceLine};
 use api_types::payments::{Party, PaymentFacts};
+use api_types::problems::ActiveProblem;
 use api_types::transactions::Posting;
 use api_types::values::{Decimal, SignedDecimal};
 use auth::{Filtered, LabeledAccount, Page, ResultNotes, VisibleTransfer, VisibleTrialBalance};
@@ -451,6 +452,7 @@ pub struct StatusView<'a> {
     rules_version: u32,
     rules_known: u32,
     settings: Option<AppliedSettings>,
+    problems: Vec<ActiveProblem>,
 }
 
 /// The settings that a node applies.
@@ -477,6 +479,7 @@ impl<'a> StatusView<'a> {
         name: Option<&'a str>,
         writer: &'a WriterLocation,
         settings: Option<SettingsStatus>,
+        problems: Vec<node::problems::Problem>,
     ) -> Self {
         let (role, writer) = match writer {
             WriterLocation::Local => ("writer", name),
@@ -495,6 +498,15 @@ impl<'a> StatusView<'a> {
             rules_version: status.rules_version,
             rules_known: ledger::RULES_VERSION,
             settings: settings.map(AppliedSettings::from),
+            problems: problems
+                .into_iter()
+                .map(|it| ActiveProblem {
+                    code: it.kind.code.to_owned(),
+                    title: it.kind.title.to_owned(),
+                    remedy: it.kind.remedy.to_owned(),
+                    cause: it.cause,
+                })
+                .collect(),
         }
     }
 }

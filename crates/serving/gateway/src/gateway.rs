@@ -13,8 +13,7 @@ use identity::local::RelyingParty;
 use ledger::{ActorId, Height, LedgerId, TimestampNs};
 use metrics::Exposition;
 use node::{
-    EncryptedFeed, HealthFailure, Node, NodeStatus, PendingReply, Preconditions, Reply, RequestBody,
-    SubmitError, WriteTimes,
+    EncryptedFeed, Node, NodeStatus, PendingReply, Preconditions, Reply, RequestBody, SubmitError, WriteTimes,
 };
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -139,10 +138,28 @@ impl Gateway {
         self.node.ledger_time()
     }
 
-    /// The node's failed health checks. Blocking.
+    /// See [`Node::clock`].
     #[must_use]
-    pub fn failed_health_checks(&self) -> Vec<HealthFailure> {
-        self.node.health_failures()
+    pub fn clock(&self) -> &node::SystemClock {
+        self.node.clock()
+    }
+
+    /// See [`Node::probe_health`].
+    pub fn probe_health(&self) -> bool {
+        self.node.probe_health()
+    }
+
+    /// The node's problems, after [`Node::refresh_problems`].
+    #[must_use]
+    pub fn refreshed_problems(&self) -> &node::problems::Problems {
+        self.node.refresh_problems();
+        self.node.problems()
+    }
+
+    /// Whether a problem keeps the node from writing.
+    #[must_use]
+    pub fn has_stopped_writing(&self) -> bool {
+        self.node.problems().write_stopper().is_some()
     }
 
     /// The writer's last block, and the last one that may be published.

@@ -1,23 +1,33 @@
-//! Exports the expiry times of a node's certificates for `/metrics`. The files are read on every scrape, so a
-//! renewal shows immediately.
+//! Watches the certificates that a node serves, which differ from its files after a failed renewal.
 
 use crate::config::Config;
+use connect::tls::Credentials;
+use jiff::Timestamp;
 use metrics::{Collector, Exposition};
-use pki::PemFile;
-use std::path::PathBuf;
+use node::Node;
+use node::problems::CERTIFICATE_INVALID;
+use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use service::tls_config::TlsConfig;
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
+use std::time::Duration;
+
+fn expiry(credentials: &Credentials) -> Option<Timestamp> {
+    pki::Certificate::from_der(&credentials.served_certificate()?)
+        .ok()?
+        .not_after
+        .try_into()
+        .ok()
+}
 
 #[derive(Debug)]
-pub struct CertificateExpiry(Vec<(&'static str, PathBuf)>);
+pub struct CertificateExpiry(TlsConfig);
 
 impl CertificateExpiry {
     /// Returns `None` if the node has no certificates.
     pub fn from_config(config: &Config) -> Option<Arc<dyn Collector>> {
-        let cluster_certificate = config.tls.as_ref().map(|tls| ("own", tls.certificate.clone()));
-        let api_certificate = config.server.certificate.clone().map(|file| ("clients", file));
-        let files: Vec<_> = cluster_certificate.into_iter().chain(api_certificate).collect();
-        (!files.is_empty()).then(|| Arc::new(Self(files)) as Arc<dyn Collector>)
+        let tls = &config.loaded_tls;
+        tls.serves_tls()
+            .then(|| Arc::new(Self(tls.clone())) as Arc<dyn Collector>)
     }
 }
 
@@ -27,16 +37,34 @@ impl Collector for CertificateExpiry {
             "shanraq_certificate_end_timestamp_seconds",
             "Expiry time of the node's certificates.",
         );
-        for (name, file) in &self.0 {
-            // The TLS code that loads the file logs read errors.
-            let Ok(file) = PemFile::read(file) else { continue };
-            let expiry = file
-                .certificates
-                .first()
-                .map(|leaf| leaf.not_after.duration_since(UNIX_EPOCH));
-            if let Some(Ok(expiry)) = expiry {
-                expiry_gauge.labelled(&[("certificate", name)], expiry.as_secs());
+        for (name, credentials) in self.0.credentials() {
+            if let Some(expiry) = expiry(credentials) {
+                expiry_gauge.labelled(&[("certificate", name)], expiry.as_second());
             }
         }
+    }
+}
+
+pub(crate) struct CertificateTask {
+    pub tls: TlsConfig,
+    pub node: Node,
+}
+
+impl BackgroundTask for CertificateTask {
+    const NAME: &'static str = "certificates";
+
+    fn run_once(&mut self, _: &Shutdown) -> NextRun {
+        for (name, credentials) in self.tls.credentials() {
+            let unloaded = credentials
+                .reload_error()
+                .map(|error| format!("the node still serves the previous certificate: {error}"));
+            let expired = expiry(credentials)
+                .filter(|at| *at < Timestamp::now())
+                .map(|at| format!("the certificate `{name}` expired at {at}"));
+            self.node
+                .problems()
+                .set_for(&CERTIFICATE_INVALID, name, unloaded.or(expired));
+        }
+        NextRun::After(Duration::from_secs(1))
     }
 }

@@ -1,8 +1,9 @@
 //! Keeps a long-running process's data keys in step with its key file, and exports them as metrics.
 
-use account_keys::AccountKeys;
 use key_probe::ProbeStatus;
 use metrics::{Collector, Exposition};
+use node::Node;
+use node::problems::KEY_PROVIDER_FAILING;
 use service::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -38,13 +39,15 @@ pub(crate) fn wait_for_provider(key_file: &Path) {
 pub(crate) fn follow_key_file(
     keys: &KeyRing,
     key_file: PathBuf,
-    account_keys: Option<Arc<AccountKeys>>,
+    node: Option<&Node>,
     tasks: &mut TaskRunner,
 ) -> std::io::Result<Arc<dyn Collector>> {
-    let probe = key_probe::start(key_file.clone(), account_keys, tasks)?;
+    let probe = key_probe::start(key_file.clone(), node.map(|it| it.account_keys().clone()), tasks)?;
     tasks.spawn(ReloadTask {
         keys: keys.clone(),
         key_file,
+        probe: probe.clone(),
+        node: node.cloned(),
     })?;
     Ok(Arc::new(KeyMetrics {
         keys: keys.clone(),
@@ -55,6 +58,8 @@ pub(crate) fn follow_key_file(
 struct ReloadTask {
     keys: KeyRing,
     key_file: PathBuf,
+    probe: Arc<ProbeStatus>,
+    node: Option<Node>,
 }
 
 impl BackgroundTask for ReloadTask {
@@ -63,6 +68,16 @@ impl BackgroundTask for ReloadTask {
     fn run_once(&mut self, _: &Shutdown) -> NextRun {
         let last_error = self.keys.status().reload_error;
         let result = self.keys.reload(&FileSystem, &self.key_file);
+        if let Some(node) = &self.node {
+            let unwrapping = result
+                .as_ref()
+                .err()
+                .filter(|it| matches!(it, KeyError::Provider { .. }));
+            node.problems().set(
+                &KEY_PROVIDER_FAILING,
+                self.probe.error().or(unwrapping.map(ToString::to_string)),
+            );
+        }
         match &result {
             Ok(false) if last_error.is_none() => {}
             Ok(_) => {
@@ -113,7 +128,7 @@ impl Collector for KeyMetrics {
 }
 
 /// Loads the account keys before the first request. The node also starts without them, because money needs none.
-pub(crate) fn load_account_keys(node: &node::Node) {
+pub(crate) fn load_account_keys(node: &Node) {
     let keys = node.account_keys();
     if let Ok(store) = keys.store() {
         tracing::info!(key_store = %store.describe(), "loading the account keys");

@@ -25,7 +25,10 @@ impl EmbeddedServers {
     /// Starts the shards that were added earlier.
     pub(crate) fn start(config: &Config, first_shard: &Node, shards: ShardsConfig) -> Result<Self> {
         let mut servers = Self {
-            config: config.clone(),
+            config: Config {
+                clock: Some(first_shard.clock().clone()),
+                ..config.clone()
+            },
             first_shard: first_shard.clone(),
             shards,
             running: Vec::new(),

@@ -1,20 +1,23 @@
 //! Opens the journal of a standalone node, in a data directory or in PostgreSQL, and replays it.
 
+use crate::compaction::RepairedSegments;
 use crate::config::Config;
 use crate::lost_blocks::{self, KnownHeads};
 use anyhow::Result;
 use backup::data_directory;
 use backup::lost_history::VisibleBlocks;
+use backup::repair::JournalRepair;
 use indicatif::{ProgressBar, ProgressStyle};
-use journal::{AppendError, BlockReader, Journal};
+use journal::{AppendError, BlockReader, Journal, JournalError, LocalReader};
 use journal_postgres::{PostgresJournal, PostgresOptions, PostgresReader};
 use ledger::Height;
 use node::{DataLayout, Node, NodeError, RecoverySource};
 use service::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use storage::{DataKey, FileSystem, KeyId, KeyRing};
+use storage::{DataKey, DirectoryLock, FileSystem, KeyId, KeyRing};
 
 /// The pause between two attempts to become the writer while the database's disk is full.
 const PROMOTION_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -32,8 +35,58 @@ fn placeholder_keys() -> KeyRing {
     KeyRing::new(DataKey::new(KeyId(1), [0; 32]))
 }
 
-/// Opens the node as the writer, with a progress bar for a long replay.
-pub(crate) fn open(config: &Config, heads: &KnownHeads, tasks: &mut TaskRunner) -> Result<Node> {
+/// Opens the node as the writer, with its schedule paused. Sealed segments that prevent this are repaired first.
+pub(crate) fn open(
+    config: &Config,
+    heads: &KnownHeads,
+    repaired: &RepairedSegments,
+    tasks: &mut TaskRunner,
+) -> Result<Node> {
+    loop {
+        let error = match open_once(config, heads, tasks) {
+            Ok(node) => return Ok(node),
+            Err(error) => error,
+        };
+        match repair(config, &error) {
+            Ok(count @ 1..) => repaired.0.fetch_add(count, Ordering::Relaxed),
+            _ => return Err(error),
+        };
+    }
+}
+
+/// Returns the number of segments that were replaced.
+fn repair(config: &Config, error: &anyhow::Error) -> Result<u64> {
+    let damage = error.chain().find_map(|it| it.downcast_ref::<JournalError>());
+    let (Some(damage), Some(archive), None) = (damage, &config.archive, &config.journal.postgres) else {
+        return Ok(0);
+    };
+    let _lock = DirectoryLock::acquire(&config.node.directory)?;
+    let (layout, shard) = (DataLayout::new(&config.node_options()), config.shard_number());
+    let keys = KeyRing::read_file(&FileSystem, &layout.key_file)?;
+    let journal = LocalReader::of_sealed_segments(
+        Arc::new(FileSystem),
+        &layout.journal,
+        keys.clone(),
+        journal::ShardId(shard),
+    )?;
+    journal.note_error(damage);
+    let repair = JournalRepair {
+        journal,
+        archive: Some(archive.clone()),
+        keys,
+        shard,
+    };
+    let mut outcome = repair.run();
+    // A segment cannot be verified before the next one is intact, and the first pass has marked that one.
+    outcome.repaired_segments += repair.run().repaired_segments;
+    if let Some(error) = outcome.damage.filter(|_| outcome.repaired_segments == 0) {
+        tracing::warn!(error, "cannot repair the journal from the archive");
+    }
+    Ok(outcome.repaired_segments)
+}
+
+/// Shows a progress bar for a long replay.
+fn open_once(config: &Config, heads: &KnownHeads, tasks: &mut TaskRunner) -> Result<Node> {
     let require_complete = |blocks: Arc<dyn journal::BlockReader>, keys: &KeyRing| {
         if let Some(backup) = config.backup_settings()? {
             let blocks = blocks.clone();
@@ -41,7 +94,10 @@ pub(crate) fn open(config: &Config, heads: &KnownHeads, tasks: &mut TaskRunner) 
         }
         lost_blocks::require_complete(&*blocks, heads.newest())
     };
-    let options = config.node_options();
+    let options = node::NodeOptions {
+        pauses_schedule: true,
+        ..config.node_options()
+    };
     with_progress(|progress| match config.postgres_options()? {
         None => Node::open_checked(
             &options,

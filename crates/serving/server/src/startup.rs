@@ -1,7 +1,8 @@
 //! The life cycle of a node's process: open the journal, start the background tasks, serve, and shut down in
 //! order.
 
-use crate::compaction::CompactionTask;
+use crate::certificate_expiry::CertificateTask;
+use crate::compaction::{CompactionTask, RepairedSegments};
 use crate::config::Config;
 use crate::embedded_shards::EmbeddedServers;
 use crate::lost_blocks::{HeadFileTask, KnownHeads};
@@ -119,6 +120,7 @@ impl Server {
         }
         crate::region_tasks::deposed::prepare(config, &mut tasks)?;
         let heads = KnownHeads::load(config)?;
+        let repaired = Arc::new(RepairedSegments::default());
         let (node, member) = match &config.cluster {
             Some(cluster) => {
                 let member = cluster::join(config, cluster, backup.as_ref(), &heads)?;
@@ -135,7 +137,7 @@ impl Server {
                 if let Some(backup) = &backup {
                     require_own_archive(backup, || journal::is_empty(config))?;
                 }
-                (journal::open(config, &heads, &mut tasks)?, None)
+                (journal::open(config, &heads, &repaired, &mut tasks)?, None)
             }
         };
         if matches!(api_config.shards, Some(ShardsConfig::Remote { .. })) {
@@ -146,16 +148,18 @@ impl Server {
         let backup = backup.filter(|_| api_config.writer_refusal.is_none());
         let _ = std::fs::remove_file(config.node.directory.join(backup::bootstrap::FULL_REPLAY_MARKER));
         tasks.spawn(HeadFileTask::new(&heads, &node))?;
-        if config.journal.postgres.is_none() {
-            tasks.spawn(CompactionTask::new(&config.node_options(), &node))?;
+        if let Some(compaction) = CompactionTask::new(config, &node, repaired.clone()) {
+            api_config.collectors.push(repaired);
+            tasks.spawn(compaction)?;
+        }
+        if config.loaded_tls.serves_tls() {
+            tasks.spawn(CertificateTask {
+                tls: config.loaded_tls.clone(),
+                node: node.clone(),
+            })?;
         }
 
-        let key_metrics = data_keys::follow_key_file(
-            node.keys(),
-            key_file,
-            Some(node.account_keys().clone()),
-            &mut tasks,
-        )?;
+        let key_metrics = data_keys::follow_key_file(node.keys(), key_file, Some(&node), &mut tasks)?;
         api_config.collectors.push(key_metrics);
         data_keys::load_account_keys(&node);
         first_administrator::create(config, &node)?;
@@ -185,6 +189,8 @@ impl Server {
             archiving = Some(started);
             tasks.spawn(drills)?;
         }
+        // By now, the archive has said whether a restored ledger has replaced this one.
+        node.resume_schedule();
         api_config.monitoring = Arc::new(monitored);
         api_config.tasks = tasks.statuses();
         Ok(Self {

@@ -3,7 +3,7 @@
 
 use super::client_auth::{self, ClientAuthPolicy};
 use super::files::{FileFault, FilesFingerprint, TlsFileContents, TlsPaths};
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use rustls::client::{ClientConfig, Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::ServerName;
@@ -29,6 +29,7 @@ struct ReloadState {
     paths: TlsPaths,
     fingerprint: Mutex<FilesFingerprint>,
     current: ArcSwap<TlsConfigs>,
+    reload_error: ArcSwapOption<String>,
 }
 
 /// The rustls configurations built from the files, one for each use.
@@ -60,6 +61,7 @@ impl Credentials {
                 paths,
                 fingerprint: Mutex::new(fingerprint),
                 current: ArcSwap::from_pointee(current),
+                reload_error: ArcSwapOption::empty(),
             }),
         })
     }
@@ -84,6 +86,19 @@ impl Credentials {
     /// [`FileFault`], once for each change.
     pub fn refresh(&self) -> Result<bool, FileFault> {
         self.reload_state.refresh()
+    }
+
+    /// The certificate that new connections get, in DER.
+    #[must_use]
+    pub fn served_certificate(&self) -> Option<Vec<u8>> {
+        let current = self.reload_state.current.load();
+        Some(current.own_certificate.as_ref()?.end_entity_cert().ok()?.to_vec())
+    }
+
+    /// Why the files were not loaded after their last change.
+    #[must_use]
+    pub fn reload_error(&self) -> Option<String> {
+        self.reload_state.reload_error.load().as_deref().cloned()
     }
 
     /// Starts a thread that reloads the files once they have changed and settled, until the last clone is
@@ -193,7 +208,10 @@ impl ReloadState {
             return Ok(false);
         }
         *fingerprint = latest;
-        self.current.store(Arc::new(TlsConfigs::load(&self.paths)?));
+        let loaded = TlsConfigs::load(&self.paths);
+        self.reload_error
+            .store(loaded.as_ref().err().map(|it| Arc::new(it.to_string())));
+        self.current.store(Arc::new(loaded?));
         Ok(true)
     }
 }

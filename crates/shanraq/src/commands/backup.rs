@@ -10,11 +10,11 @@ use backup::archive_store::StoreArgs;
 use backup::archive_timeline::{TimelineArgs, non_empty_timelines};
 use backup::archiving::{base_backups, require_no_test_restore};
 use backup::data_directory::{embedded_shards, require_ledger, shard_of};
-use backup::restore_target::{lock_directory, open_local, read_keys};
+use backup::restore_target::{lock_for_reading, read_keys, read_local};
 use backup::shard_set::ShardHistory;
 use backup::timestamp::format_timestamp;
 use clap::{Args, Subcommand};
-use journal::{BlockReader, Journal};
+use journal::BlockReader;
 use ledger::{Height, TimestampNs};
 use node::{DataLayout, NodeOptions, SystemClock};
 use serde_json::{Value, json};
@@ -40,6 +40,17 @@ pub struct BackupArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
+    /// Let a ledger write again although a restored copy has replaced it. That copy then stops writing.
+    ///
+    /// The payments and restrictions of the copy are not carried over. To keep its restrictions, restore instead.
+    Reclaim {
+        /// The data directory of a node that reports NOD-0041. The node may be running.
+        #[arg(long)]
+        dir: PathBuf,
+        /// The ledger's archive.
+        #[arg(long)]
+        to: String,
+    },
     /// Archive the ledger of a stopped node. Existing objects are checked, and missing or damaged blocks are written again.
     Create {
         /// The node's data directory.
@@ -92,7 +103,7 @@ pub fn run(args: &BackupArgs) -> Result<bool> {
                 .unwrap_or_else(|| DataLayout::new(&NodeOptions::new(dir)).key_file);
             // The lock of shard 0 keeps the node from starting until every shard is archived.
             require_ledger(dir)?;
-            let _lock = lock_directory(dir)?;
+            let _lock = lock_for_reading(dir)?;
             require_all_shards(dir, &key_file)?;
             let mut summaries = vec![create(args, dir, &key_file, to)?];
             for (shard, directory) in embedded_shards(dir) {
@@ -101,6 +112,13 @@ pub fn run(args: &BackupArgs) -> Result<bool> {
                 summaries.push(with_shard(summary, shard));
             }
             output::print(&summaries, args.json).map(|()| true)
+        }
+        Action::Reclaim { dir, to } => {
+            let replaced = backup::archiving::reclaim(dir, &*args.store.open(to).context("--to")?)?;
+            eprintln!(
+                "warning: this ledger lacks the payments, freezes and revocations of timeline {replaced}"
+            );
+            output::print(&[json!({ "replaced_timeline": replaced })], args.json).map(|()| true)
         }
         Action::Bundle(bundle_args) => {
             backup_bundle::create(bundle_args, &args.store, args.json).map(|()| true)
@@ -129,10 +147,10 @@ fn require_all_shards(directory: &Path, key_file: &Path) -> Result<()> {
         return Ok(());
     }
     let (journal, mut history) = (
-        open_local(directory, &read_keys(key_file)?)?,
+        read_local(directory, &read_keys(key_file)?)?,
         ShardHistory::default(),
     );
-    for block in journal.reader().scan(Height(1)) {
+    for block in journal.scan(Height(1)) {
         history.add(&block?);
     }
     let mut shards = history.added_by(TimestampNs::MAX);
@@ -153,7 +171,7 @@ pub(super) fn with_shard(mut line: Value, shard: u32) -> Value {
 fn create(args: &BackupArgs, directory: &Path, key_file: &Path, archive_url: &str) -> Result<Value> {
     require_no_test_restore(directory).context("--dir")?;
     let keys = read_keys(key_file)?;
-    let blocks = open_local(directory, &keys)?.reader();
+    let blocks = read_local(directory, &keys)?;
     let store = args.store.open(archive_url).context("--to")?;
     let store = Arc::new(store.for_shard(shard_of(directory))?);
     if let Err(ArchiveError::OtherLedger { ledgers: found, .. }) =
@@ -167,7 +185,7 @@ fn create(args: &BackupArgs, directory: &Path, key_file: &Path, archive_url: &st
     let mut uploaded = archiver.upload_and_merge(&*blocks)?;
     let repaired_blocks = fill_gaps(&store, &*blocks, &keys, &mut uploaded)?;
     // The lock proves that no node has written since the last block.
-    archiver.record_completeness(SystemClock::wall_clock_now())?;
+    archiver.record_completeness(SystemClock::after(blocks.read(blocks.head())?.timestamp).trusted_now())?;
     let base_backup =
         base_backups::store_base_backup(&store, &*blocks, &NodeOptions::new(directory), &keys, |_| true)?;
     Ok(json!({
@@ -249,6 +267,7 @@ fn timeline_rows(store: &Store) -> Result<Vec<Value>> {
             }
             rows.push(json!({
                 "ledger": ledger,
+                "timeline": timeline.name,
                 "line": timeline.name,
                 "from_height": timeline.first_height.0.to_string(),
                 "height": height.0.to_string(),

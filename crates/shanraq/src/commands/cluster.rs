@@ -480,11 +480,24 @@ fn cut(args: &CutArgs) -> Result<()> {
     Ok(())
 }
 
+/// Asks in the background, so that the command waits for a lost host only once.
+fn spawn_problem_check(topology: Topology, secrets_dir: PathBuf) -> std::thread::JoinHandle<Vec<String>> {
+    std::thread::spawn(move || {
+        rollout::node_problems(&topology, &secrets_dir)
+            .iter()
+            .map(|(host, it)| format!("{host}: {it}"))
+            .collect()
+    })
+}
+
 fn remote_status(topology_file: &Path, json: bool) -> Result<bool> {
     let topology = Topology::read(topology_file)?;
     let versions = spawn_version_check(topology.clone(), Secrets::directory_for(topology_file));
+    let problems = spawn_problem_check(topology.clone(), Secrets::directory_for(topology_file));
     let mut status = rollout::observe_remote(&topology, &Secrets::directory_for(topology_file))?;
     rollout::check_firewalls(&topology, &mut status);
+    status.problems.extend(problems.join().unwrap_or_default());
+    status.healthy &= status.problems.is_empty();
     status.warnings.extend(versions.join().unwrap_or_default());
     if json {
         println!("{}", serde_json::to_string(&status)?);
@@ -516,7 +529,10 @@ fn remote_status(topology_file: &Path, json: bool) -> Result<bool> {
 fn local_status(folder: &ClusterDirArgs, json: bool) -> Result<bool> {
     let cluster = LocalCluster::open(&folder.dir)?;
     let versions = spawn_version_check(cluster.topology().clone(), cluster.secrets_dir());
-    let status = local_cluster::observe(&cluster)?;
+    let problems = spawn_problem_check(cluster.topology().clone(), cluster.secrets_dir());
+    let mut status = local_cluster::observe(&cluster)?;
+    status.problems.extend(problems.join().unwrap_or_default());
+    status.healthy &= status.problems.is_empty();
     let warnings = versions.join().unwrap_or_default();
     if json {
         let mut report = serde_json::to_value(&status)?;

@@ -1,9 +1,9 @@
 //! `shanraq config check`: validates a configuration file.
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use server::config::Config;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Work with configuration files.
 #[derive(Debug, Args)]
@@ -25,6 +25,7 @@ enum Action {
 pub fn run(args: &ConfigArgs) -> Result<()> {
     let Action::Check { file } = &args.action;
     let config = Config::read(file)?;
+    check_archives(&config)?;
     let on_or_off = |is_on: bool| if is_on { "on" } else { "off" };
     let journal = match &config.journal.postgres {
         Some(postgres) => format!("PostgreSQL at {}", postgres.hosts.join(", ")),
@@ -37,5 +38,29 @@ pub fn run(args: &ConfigArgs) -> Result<()> {
     println!("  journal    {journal}");
     println!("  cluster    {}", on_or_off(config.cluster.is_some()));
     println!("  archive    {}", on_or_off(config.archive.is_some()));
+    Ok(())
+}
+
+/// A node starts despite these mistakes, because a disk may be mounted later. No store is contacted.
+fn check_archives(config: &Config) -> Result<()> {
+    let resolved = |path: &Path| path.canonicalize().or_else(|_| std::path::absolute(path));
+    for location in config.archive.iter().flat_map(|it| it.locations()) {
+        if let Some(directory) = location.url.strip_prefix("file://").map(Path::new) {
+            ensure!(
+                !resolved(directory)?.starts_with(resolved(&config.node.directory)?),
+                "archive.url: {} is inside the data directory, and would be lost with it",
+                directory.display()
+            );
+            ensure!(
+                directory.is_dir(),
+                "archive.url: there is no directory {}",
+                directory.display()
+            );
+        }
+        if let Some(file) = &location.credentials_file {
+            std::fs::File::open(file)
+                .with_context(|| format!("archive.credentials_file: cannot read {}", file.display()))?;
+        }
+    }
     Ok(())
 }

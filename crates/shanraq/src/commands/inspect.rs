@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use storage::hex;
-use storage::{FileSystem, KeyRing};
+use storage::{KeyRing, ReadOnlyFileSystem};
 
 /// Print the blocks of a data directory, one per line. The node should be stopped.
 #[derive(Debug, Args)]
@@ -43,33 +43,40 @@ pub fn run(args: &InspectArgs) -> Result<bool> {
         ..NodeOptions::new(&args.dir)
     };
     let layout = node::DataLayout::new(&options);
-    let keys = KeyRing::read_file(&FileSystem, &layout.key_file)?;
+    let keys = KeyRing::read_file(&ReadOnlyFileSystem, &layout.key_file)?;
     let mut remaining = args.limit;
     let mut is_intact = true;
     let shard = ShardId(shard_of(&args.dir));
-    journal::walk(&FileSystem, &layout.journal, &keys, shard, &mut |visited| {
-        if visited.expected_height < Height(args.from) {
-            return ControlFlow::Continue(());
-        }
-        if remaining == 0 {
-            return ControlFlow::Break(());
-        }
-        remaining -= 1;
-        let file = visited.file.file_name().unwrap_or_default().to_string_lossy();
-        let location = json!({ "file": file, "offset": visited.offset, "disk_bytes": visited.disk_bytes });
-        is_intact &= visited.problem.is_none();
-        match (visited.block, visited.problem) {
-            (Some(block), None) => print_block(args, &location, block),
-            (_, problem) => {
-                let problem = problem.map(ToString::to_string).unwrap_or_default();
-                println!(
-                    "{}",
-                    json!({ "height": visited.expected_height.0, "problem": problem, "place": location })
-                );
+    journal::walk(
+        &ReadOnlyFileSystem,
+        &layout.journal,
+        &keys,
+        shard,
+        &mut |visited| {
+            if visited.expected_height < Height(args.from) {
+                return ControlFlow::Continue(());
             }
-        }
-        ControlFlow::Continue(())
-    })
+            if remaining == 0 {
+                return ControlFlow::Break(());
+            }
+            remaining -= 1;
+            let file = visited.file.file_name().unwrap_or_default().to_string_lossy();
+            let location =
+                json!({ "file": file, "offset": visited.offset, "disk_bytes": visited.disk_bytes });
+            is_intact &= visited.problem.is_none();
+            match (visited.block, visited.problem) {
+                (Some(block), None) => print_block(args, &location, block),
+                (_, problem) => {
+                    let problem = problem.map(ToString::to_string).unwrap_or_default();
+                    println!(
+                        "{}",
+                        json!({ "height": visited.expected_height.0, "problem": problem, "place": location })
+                    );
+                }
+            }
+            ControlFlow::Continue(())
+        },
+    )
     .context("cannot read the journal")?;
     Ok(is_intact)
 }

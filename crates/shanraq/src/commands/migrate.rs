@@ -6,8 +6,8 @@ use anyhow::{Context, Result, bail, ensure};
 use backup::copying::progress_bar;
 use backup::data_directory::{holds_ledger, require_ledger, shard_of};
 use backup::restore_target::{
-    DurabilityArgs, JournalLocation, RestoreTarget, append_blocks, for_shard, lock_directory, open_local,
-    random_writer_id, read_keys, require_same_hash,
+    DurabilityArgs, JournalLocation, RestoreTarget, append_blocks, for_shard, lock_for_reading,
+    random_writer_id, read_keys, read_local, require_same_hash,
 };
 use backup::shard_set::ShardHistory;
 use clap::{Args, ValueEnum};
@@ -252,10 +252,18 @@ impl SourceLedger {
 
     /// Opens a ledger and locks it against changes.
     fn open(location: &JournalLocation, shard: u32, keys: &KeyRing) -> Result<Self> {
-        let (journal, lock): (Box<dyn Journal>, _) = match location {
+        let journal = match location {
             JournalLocation::Directory(directory) => {
-                let lock = lock_directory(directory)?;
-                (Box::new(open_local(directory, keys)?), Some(lock))
+                let (lock, reader) = (lock_for_reading(directory)?, read_local(directory, keys)?);
+                let height = reader.head();
+                ensure!(height > Height(0), "the journal is empty");
+                return Ok(Self {
+                    height,
+                    hash: reader.read(height)?.hash,
+                    reader,
+                    _journal: None,
+                    _lock: lock,
+                });
             }
             JournalLocation::Postgres(options) => {
                 let mut journal = PostgresJournal::open(for_shard(options, shard), keys.clone())?;
@@ -265,19 +273,16 @@ impl SourceLedger {
                 // Starting a term fences off any remaining writer and shows whether the last block is final.
                 // The new block gets the earliest valid timestamp, regardless of the local clock.
                 journal.begin_term(random_writer_id()?, TimestampNs(0))?;
-                (Box::new(journal), None)
+                journal
             }
         };
         let head = journal.head();
-        if head.height == Height(0) {
-            bail!("the journal is empty");
-        }
         Ok(Self {
             height: head.height,
             hash: head.hash,
             reader: journal.reader(),
-            _journal: Some(journal),
-            _lock: lock,
+            _journal: Some(Box::new(journal)),
+            _lock: None,
         })
     }
 }
@@ -305,6 +310,19 @@ fn copy_missing_blocks(source: &SourceLedger, target: &mut RestoreTarget, bar: &
     append_blocks(&mut *target.journal, "--to", blocks, bar)
 }
 
+fn enables_privacy(entry: &journal::Entry) -> bool {
+    use controls::privacy::PrivacySetting::Enable;
+    use controls::{Action, Content, Setting};
+    let journal::Command::Controls(command) = &entry.command else {
+        return false;
+    };
+    match &command.action {
+        Action::Set(setting) => matches!(setting, Setting::Privacy(Enable { .. })),
+        Action::Propose(new) => matches!(new.content, Content::Setting(Setting::Privacy(Enable { .. }))),
+        _ => false,
+    }
+}
+
 /// Rereads both chains from `first` to the last block and compares their hashes. Returns the shards that those blocks add.
 fn compare_chains(
     source: &SourceLedger,
@@ -320,6 +338,9 @@ fn compare_chains(
         };
         require_same_hash(block.hash, target_block.context("--to")?.hash, block.height)?;
         history.add(&block);
+        if block.entries.iter().any(enables_privacy) {
+            bar.suspend(|| eprintln!("note: this ledger uses privacy. Set `privacy.key_store` to its key store on every new node, or payments with text are refused"));
+        }
         bar.set_position(block.height.0);
     }
     if target_blocks.next().is_some() || target.head() != source.height {

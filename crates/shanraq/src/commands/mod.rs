@@ -30,6 +30,7 @@ pub mod cluster_upgrade;
 pub mod completion;
 pub mod compliance;
 pub mod config;
+pub mod confirm_clock;
 pub mod customer;
 pub mod doctor;
 pub mod drill;

@@ -185,7 +185,48 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         );
     }
     let outcome = backup::restore::run(&options, &print_notice)?;
-    print_report(&options, &outcome, started, args.json)
+    print_report(&options, &outcome, started, args.json)?;
+    for (step, number) in remaining_steps(&options, &outcome)
+        .iter()
+        .zip(1..)
+        .filter(|_| !args.json)
+    {
+        eprintln!("next step {number}: {step}");
+    }
+    Ok(())
+}
+
+/// A word as a shell needs it.
+fn quoted(word: &str) -> String {
+    match word.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
+/// What the operator must still do before clients connect.
+fn remaining_steps(options: &RestoreOptions<'_>, outcome: &RestoreReport) -> Vec<String> {
+    let (Some(to), Some(timeline)) = (options.to, &outcome.timeline) else {
+        return Vec::new();
+    };
+    let mut steps = vec![match to.contains("://") {
+        true => "start the nodes, each with an empty data directory".to_owned(),
+        false => format!(
+            "start the node with the original's configuration, and make this its `node.directory`: `shanraq serve --config node.toml --dir {}`",
+            quoted(to)
+        ),
+    }];
+    if let Some(file) = options.discarded {
+        steps.push(format!(
+            "delete from the list what must not be booked, and replay it: `shanraq transfer replay {}`",
+            quoted(&file.to_string_lossy())
+        ));
+    }
+    if outcome.plan.has_privacy() {
+        steps.push("let erasures destroy keys again: `shanraq privacy adopt`".to_owned());
+    }
+    steps.push(format!("check `shanraq status`, let clients connect, and add `--timeline {timeline}` to scheduled backup commands"));
+    steps
 }
 
 fn print_report(
@@ -213,6 +254,12 @@ fn print_report(
         report["restrictions_left_out"] = json!(plan.left_out);
         report["undone"] = json!(plan.undone);
         report["waiting"] = json!(plan.waiting);
+    }
+    if let Some(timeline) = &outcome.timeline {
+        report["timeline"] = json!(timeline);
+        if json {
+            report["next_steps"] = json!(remaining_steps(options, outcome));
+        }
     }
     if outcome.shards > 1 {
         report["shards"] = json!(outcome.shards);

@@ -6,6 +6,7 @@ use api_types::approvals::ProposalList;
 use api_types::cases::CaseList;
 use api_types::compliance::cases::ComplianceCaseList;
 use api_types::ledgers::LedgerList;
+use api_types::problems::{ActiveProblem, ActiveProblems};
 use clap::Args;
 use connect::http::{self, HttpRequest};
 use remote::admin_client::AdminClient;
@@ -13,9 +14,9 @@ use remote::grpc::RemoteArgs;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// Show whether a node is ready, which controls are on, and what work waits.
+/// Show whether a node is ready, what is wrong, which controls are on, and what work waits.
 ///
-/// Leaves out what you may not read. Exits with 2 if the node is not ready.
+/// Leaves out what you may not read. Exits with 2 if the node is not ready, or has a problem.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
     #[command(flatten)]
@@ -35,22 +36,36 @@ struct Control {
     enabled: bool,
 }
 
-/// Runs the command. Returns false if the node is not ready.
+/// Runs the command. Returns false if the node is not ready, or has a problem.
 pub fn run(args: &StatusArgs) -> Result<bool> {
     let (address, options) = AdminClient::unauthenticated(&args.remote)?.into_parts();
     let response = http::send(&address, "/readyz", HttpRequest::Get, &options)
         .with_context(|| format!("no response from a node at {address}"))?;
     let is_ready = response.status == 200;
     let mut status = json!({ "address": address.to_string(), "ready": is_ready });
+    let problems = AdminClient::new(&args.remote).and_then(|it| problems(&it));
+    // A node that is not ready may be unable to tell who is calling.
+    let problems = if is_ready {
+        problems?
+    } else {
+        problems.unwrap_or_default()
+    };
+    let is_well = is_ready && problems.is_empty();
     if is_ready {
-        output::merge(&mut status, details(&AdminClient::new(&args.remote)?)?);
+        match details(&AdminClient::new(&args.remote)?) {
+            Err(_) if !is_well => {}
+            details => output::merge(&mut status, details?),
+        }
     } else if let Ok(problem) = serde_json::from_slice::<Value>(&response.body) {
         status["reason"] = problem["detail"].clone();
     }
-    let status = output::without_nulls(status);
+    let mut status = output::without_nulls(status);
     if args.remote.json {
+        if !problems.is_empty() {
+            status["problems"] = json!(problems);
+        }
         println!("{status:#}");
-        return Ok(is_ready);
+        return Ok(is_well);
     }
     for (name, value) in status.as_object().into_iter().flatten() {
         let text = match value {
@@ -61,7 +76,53 @@ pub fn run(args: &StatusArgs) -> Result<bool> {
         };
         print_line(&format!("{:<22} {text}", name.replace('_', " ")));
     }
-    Ok(is_ready)
+    for problem in &problems {
+        print_line(&format!("{:<22} {}", "problem", problem.describe()));
+        print_line(&format!("{:<22} {}", "  remedy", problem.remedy));
+    }
+    Ok(is_well)
+}
+
+/// A client for each added shard.
+pub(super) fn added_shards(client: &AdminClient) -> Result<Vec<AdminClient>> {
+    let count = client.get("/v1/placement")?["shards"]
+        .as_array()
+        .map_or(0, Vec::len);
+    Ok((1..count)
+        .map(|shard| client.clone().on_shard(Some(shard as u8)))
+        .collect())
+}
+
+/// The problems of the node, and of the added shards that answer.
+fn problems(client: &AdminClient) -> Result<Vec<ActiveProblem>> {
+    let caller = client.get_as::<Caller>("/v1/access/me");
+    if caller.is_ok_and(|it| it.operations.iter().all(|it| it != "status")) {
+        return Ok(Vec::new());
+    }
+    let mut problems = client.get_as::<ActiveProblems>("/status")?.body.problems;
+    for (client, shard) in added_shards(client).unwrap_or_default().iter().zip(1..) {
+        let own = client
+            .get_as::<ActiveProblems>("/status")
+            .map(|it| it.body.problems)
+            .unwrap_or_default();
+        problems.extend(own.into_iter().map(|it| ActiveProblem {
+            cause: format!("on shard {shard}, {}", it.cause),
+            ..it
+        }));
+    }
+    Ok(problems)
+}
+
+/// The age of the oldest block that the archive lacks, and that of the newest base backup.
+fn backup_ages(backups: &Value) -> Value {
+    let made_ns = backups["base_backups"][0]["time"]
+        .as_str()
+        .and_then(|it| it.parse::<u64>().ok());
+    json!({
+    "archive": !backups["archive"].is_null(),
+    "backup_age_seconds": backups["archive"]["lag_seconds"].as_f64().map(|it| it as u64),
+    "base_backup_age_hours": made_ns.map(|it| node::SystemClock::wall_clock_now().0.saturating_sub(it) / 3_600_000_000_000),
+    })
 }
 
 fn details(client: &AdminClient) -> Result<Value> {
@@ -74,6 +135,9 @@ fn details(client: &AdminClient) -> Result<Value> {
         for field in ["role", "writer", "height"] {
             details[field] = node[field].clone();
         }
+    }
+    if may("getBackups") {
+        output::merge(&mut details, backup_ages(&client.get("/v1/backups")?));
     }
     if may("listLedgers") {
         details["ledgers"] = client.get_as::<LedgerList>("/v1/ledgers")?.ledgers.len().into();

@@ -34,6 +34,7 @@ use harness::provider;
 mod performance;
 mod performance_budgets;
 mod privacy;
+mod problems;
 mod quick_start;
 mod refunds;
 mod reports;

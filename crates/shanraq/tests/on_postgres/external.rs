@@ -168,5 +168,6 @@ fn a_synchronous_standby_loses_nothing_and_a_lagging_one_is_refused() {
     node.kill();
     let node = fixture.serve_member("a", &etcd.endpoints());
     eventually(|| names_the_loss(&node));
+    crate::support::problems::assert_views(&node, "NOD-0028", true);
     assert_eq!(node.try_request("GET", "/readyz", "", "").unwrap().0, 503);
 }

@@ -12,6 +12,7 @@ mod migrate;
 mod pgbackrest;
 mod plaintext;
 mod privacy;
+mod problems;
 mod projection;
 mod pruning;
 mod readers;

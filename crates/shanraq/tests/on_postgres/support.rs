@@ -5,7 +5,7 @@ use harness::client::Client;
 use harness::node::Node;
 use harness::postgres::{Options, SUPERUSER, Servers};
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 pub const DATABASE: &str = "shanraq";
@@ -114,11 +114,7 @@ impl Fixture {
     /// Starts a member whose wall clock is shifted by `seconds`. The monotonic clock is unaffected.
     pub fn serve_member_with_clock_offset(&self, name: &str, etcd: &[String], seconds: i64) -> Node {
         let mut command = self.member_command(name, etcd);
-        command
-            .env("LD_PRELOAD", libfaketime())
-            .env("FAKETIME", format!("{seconds:+}s"))
-            .env("DONT_FAKE_MONOTONIC", "1")
-            .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+        harness::clock::shift(&mut command, &format!("{seconds:+}s"));
         Node::start(&mut command)
     }
 
@@ -202,16 +198,6 @@ impl Payments for Client {
             .unwrap()
             .to_owned()
     }
-}
-
-/// Returns the path of Debian's libfaketime. Panics if it is not installed.
-fn libfaketime() -> &'static str {
-    const LIBRARY: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
-    assert!(
-        Path::new(LIBRARY).exists(),
-        "run `cargo xtask setup` to install libfaketime"
-    );
-    LIBRARY
 }
 
 pub fn all_results_are(results: &[String], name: &str) -> bool {

@@ -5,5 +5,6 @@ pub mod encrypted;
 pub mod mail;
 pub mod offline;
 pub mod outcome;
+pub mod problems;
 pub mod rebuilding;
 pub mod webhook;

@@ -9,6 +9,7 @@ mod clearances;
 mod evidence;
 mod faults;
 mod limits;
+mod mishaps;
 pub mod model;
 pub mod money;
 mod monitoring;
@@ -50,11 +51,14 @@ pub const STEPS: &[Step] = steps! {
     structure_deposits: 1, redirect_capture: 2, redirect_by_settings: 1, freeze_customer: 2, release_customer: 1,
     use_up_limit: 1, reconcile: 2,
     kill: 2, restore_and_replay: 4, start_from_base_backup: 1,
+    step_clock: 1, remove_journal: 1, start_abandoned_directory: 1,
 };
 
 /// The steps that need a node's process or directory.
-pub const LOCAL_STEPS: &[Step] =
-    steps! { structure_deposits, kill, restore_and_replay, start_from_base_backup };
+pub const LOCAL_STEPS: &[Step] = steps! {
+    structure_deposits, kill, restore_and_replay, start_from_base_backup, step_clock, remove_journal,
+    start_abandoned_directory,
+};
 
 /// A short selection to repeat after each fault.
 pub const ROUTINE_STEPS: &[Step] = steps! { pay, refund, hold, schedule, pay_with_approval, replace_teller };

@@ -170,7 +170,7 @@ impl Environment {
     }
 
     /// Kills a standalone node, and restores its archive in its place with these further options. Returns the output of the
-    /// restore, which must succeed.
+    /// restore, which must succeed. The former data directory becomes `abandoned`.
     #[track_caller]
     pub fn restore(&mut self, options: &str) -> CommandOutput {
         let url = format!("file://{}", self.path("archive").display());
@@ -183,7 +183,8 @@ impl Environment {
         let timeline = run(&format!("backup create --json --dir data --to {url}")).json()[0]["timeline"].clone();
         let timeline = timeline.as_str().expect("the backup names its timeline");
         let output = run(&format!("restore --from {url} --timeline {timeline} --key-file data/keys --key-store key-store --to restored {options}"));
-        fs::remove_dir_all(environment.path("data")).expect("the lost ledger is removed");
+        let _ = fs::remove_dir_all(environment.path("abandoned"));
+            fs::rename(environment.path("data"), environment.path("abandoned")).expect("the lost ledger is set aside");
         fs::rename(environment.path("restored"), environment.path("data")).expect("the restored ledger is moved");
         output
     })
@@ -348,5 +349,5 @@ fn start_node(directory: &Path, address: &str) -> Node {
         "--listen",
         address,
     ]);
-    Node::start(serve.current_dir(directory))
+    Node::start(crate::clock::follow(&mut serve, &directory.join("clock")).current_dir(directory))
 }

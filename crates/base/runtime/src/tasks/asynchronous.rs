@@ -107,6 +107,7 @@ async fn repeat(schedule: Schedule, mut task: Box<dyn Task>, status: Arc<TaskSta
         let woken = schedule.wakeup.notified();
         status.begin_run();
         let result = task.run().await;
+        status.set_error(result.as_ref().err().map(ToString::to_string));
         status.end_run(result.is_ok());
         failures = if result.is_ok() {
             0

@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+/// A task keeps failing once it has failed this often, and for this long. A failover takes less.
+const FAILURES_MIN: u32 = 3;
+const FAILING_AFTER: Duration = Duration::from_secs(30);
+
 /// The status of every task of a process.
 #[derive(Debug, Default)]
 pub struct TaskStatuses(Mutex<Vec<Arc<TaskStatus>>>);
@@ -23,6 +27,9 @@ struct Progress {
     /// The start of the first run since the last success. A long pause between two successes therefore does not count.
     trying_since: Option<Instant>,
     last_success_s: i64,
+    /// The end of the first of the failed runs since the last success, and their number.
+    failing: Option<(Instant, u32)>,
+    last_error: Option<String>,
 }
 
 /// The tasks that share a name. The gauges describe the worst of them.
@@ -49,7 +56,15 @@ impl TaskStatus {
         if has_succeeded {
             progress.trying_since = None;
             progress.last_success_s = jiff::Timestamp::now().as_second();
+            progress.failing = None;
+        } else {
+            let (_, failures) = progress.failing.get_or_insert((Instant::now(), 0));
+            *failures = failures.saturating_add(1);
         }
+    }
+
+    pub(super) fn set_error(&self, error: Option<String>) {
+        lock(&self.progress).last_error = error;
     }
 }
 
@@ -62,6 +77,22 @@ impl TaskStatuses {
         });
         lock(&self.0).push(status.clone());
         status
+    }
+
+    /// Describes each task that hangs or keeps failing.
+    pub fn failures(&self, now: Instant) -> Vec<String> {
+        let describe = |status: &Arc<TaskStatus>| {
+            let (name, progress) = (status.name, lock(&status.progress));
+            let is_stuck = now - progress.trying_since? > status.stuck_after;
+            let is_failing = progress
+                .failing
+                .is_some_and(|(since, failures)| failures >= FAILURES_MIN && now - since >= FAILING_AFTER);
+            (is_stuck || is_failing).then(|| match &progress.last_error {
+                Some(error) => format!("the task {name} fails: {error}"),
+                None => format!("the task {name} fails or hangs"),
+            })
+        };
+        lock(&self.0).iter().filter_map(describe).collect()
     }
 
     fn summarize(&self, now: Instant) -> BTreeMap<&'static str, Summary> {
@@ -128,6 +159,17 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_task_is_named_while_it_keeps_failing() {
+        let statuses = TaskStatuses::default();
+        let status = statuses.register("any", Duration::MAX);
+        for (has_succeeded, named) in [(false, 0), (false, 0), (false, 1), (true, 0)] {
+            status.begin_run();
+            status.end_run(has_succeeded);
+            assert_eq!(statuses.failures(Instant::now() + FAILING_AFTER).len(), named);
+        }
+    }
 
     #[test]
     fn a_task_is_stuck_while_it_hangs_or_fails_even_if_its_namesake_succeeds() {

@@ -11,7 +11,7 @@ use service::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
-use storage::{FileSystem, KeyRing, Storage};
+use storage::{KeyRing, ReadOnlyFileSystem, Storage};
 
 /// The file in the data directory for [`Store::with_check_log`].
 pub(crate) const CHECK_LOG_FILE: &str = "base-backup-checks";
@@ -34,7 +34,7 @@ pub fn store_base_backup(
     keys: &KeyRing,
     is_archived: impl Fn(Height) -> bool,
 ) -> Result<Option<BaseBackup>> {
-    let storage: Arc<dyn Storage> = Arc::new(FileSystem);
+    let storage: Arc<dyn Storage> = Arc::new(ReadOnlyFileSystem);
     let checkpoint = Checkpoint::open(&storage, options, keys)?;
     let Some(mut checkpoint) = checkpoint.filter(|checkpoint| is_archived(checkpoint.height)) else {
         return Ok(None);
@@ -132,7 +132,11 @@ impl BaseBackupTask {
         if store.shard().0 == 0 {
             self.check_bundle(&store, &ledger)?;
         }
-        if self.next_backup_check_at <= Instant::now() {
+        // A backup is named by its date, and expires others by theirs.
+        if self.next_backup_check_at <= Instant::now()
+            && self.shared.is_writing()
+            && !self.shared.node.clock().is_in_doubt()
+        {
             self.next_backup_check_at = Instant::now() + CHECK_INTERVAL;
             self.back_up_if_due(&store, &ledger)?;
         }
@@ -228,6 +232,8 @@ impl BaseBackupTask {
         let blocks = self.shared.node.journal_reader();
         let mut backups = store.base_backups(ledger)?;
         super::lock(&self.shared.base_backups).clone_from(&backups);
+        // One that a wrong clock has dated would put off all others.
+        backups.retain(|it| it.made < Timestamp::now() + BACKUP_INTERVAL);
         let Some(backup) = backups.pop().filter(|backup| backup.height <= blocks.head()) else {
             return Ok(None);
         };

@@ -7,10 +7,12 @@ mod pruning;
 mod scrub_position;
 mod scrubbing;
 mod second;
+mod succession;
 mod uploading;
 
 pub use self::config::ArchiveConfig;
 use self::metrics::ArchiveMetrics;
+pub use self::succession::reclaim;
 use crate::settings::BackupSettings;
 use anyhow::{Context, Result, bail};
 use archive::{ArchiveError, ArchiveLocation, BaseBackup, Store, Timeline};
@@ -58,6 +60,7 @@ struct ArchivingState {
     needs_scrub: AtomicBool,
     /// The base backups at the last hourly check, and any stored since.
     base_backups: Mutex<Vec<BaseBackup>>,
+    candidate: Mutex<Option<succession::Candidate>>,
     /// The other archive, if there are two.
     other: OnceLock<Weak<ArchivingState>>,
 }
@@ -73,6 +76,7 @@ impl ArchivingState {
             settled_time: Mutex::default(),
             needs_scrub: AtomicBool::new(false),
             base_backups: Mutex::default(),
+            candidate: Mutex::default(),
             other: OnceLock::new(),
         }
     }
@@ -91,7 +95,9 @@ impl ArchivingState {
     }
 
     fn is_writing(&self) -> bool {
-        !self.node.is_stopping() && !self.node.status().is_follower
+        !self.node.is_stopping()
+            && !self.node.status().is_follower
+            && !self.node.problems().has(&node::problems::SUPERSEDED)
     }
 }
 
@@ -104,6 +110,7 @@ impl Archiving {
         tasks: &mut TaskRunner,
     ) -> Result<Self> {
         let shared = Arc::new(ArchivingState::new(settings.archive.clone(), node));
+        succession::SuccessionTask::start(&shared, tasks)?;
         let (merge_sender, merge_receiver) = mpsc::channel();
         // A weak reference lets the member be dropped on the main thread.
         let members = members.as_ref().map(Arc::downgrade);

@@ -5,6 +5,7 @@ use super::{ArchivingState, lock};
 use archive::{ArchiveError, Archiver, Merge};
 use jiff::Timestamp;
 use node::ClusterView;
+use node::problems::{ARCHIVE_FAILING, JOURNAL_LOST};
 use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, Sender};
@@ -46,12 +47,18 @@ impl UploadTask {
             *lock(&shared.last_uploaded) = None;
             *lock(&metrics.behind_since) = None;
             metrics.uploaded_at.store(0, Relaxed);
+            shared
+                .node
+                .problems()
+                .set_for(&ARCHIVE_FAILING, &shared.config.place.url, None);
             return;
         }
         if shared.node.journal_reader().head().0 > metrics.uploaded_height.load(Relaxed) {
             lock(&metrics.behind_since).get_or_insert_with(Instant::now);
         }
-        if Instant::now() < self.next_upload_at {
+        // The blocks of a lost journal exist only as long as this process does.
+        let is_urgent = shared.node.problems().has(&JOURNAL_LOST);
+        if Instant::now() < self.next_upload_at && !is_urgent {
             return;
         }
         let result = upload(shared, &mut self.archiver, &self.merge_sender);
@@ -64,6 +71,11 @@ impl UploadTask {
             self.archiver = None;
             lock(&metrics.behind_since).get_or_insert_with(Instant::now);
         }
+        shared.node.problems().set_for(
+            &ARCHIVE_FAILING,
+            &shared.config.place.url,
+            result.as_ref().err().map(ToString::to_string),
+        );
         report_upload_result(shared, result, &mut self.last_error_code);
     }
 }
@@ -98,6 +110,7 @@ fn upload(
     let (settled_time, started_at) = (lock(&shared.settled_time).take(), Timestamp::now());
     let durable_height = shared.node.status().height;
     let uploaded = archiver.upload(&*shared.node.journal_reader())?;
+    super::succession::claim_if_used(shared, uploaded.height)?;
     metrics.uploaded_height.store(uploaded.height.0, Relaxed);
     metrics.objects.fetch_add(uploaded.objects, Relaxed);
     metrics.bytes.fetch_add(uploaded.bytes, Relaxed);

@@ -71,7 +71,7 @@ pub(crate) fn add_to(checkpoint: &mut node::Checkpoint, directory: &Path, keys: 
         .iter()
         .filter(|it| it.parse::<u8>().is_ok())
     {
-        let file = FileSystem.open(&folder.join(level))?;
+        let file = storage::ReadOnlyFileSystem.open(&folder.join(level))?;
         let length = file.length()?;
         for offset in (0..length).step_by(PART_BYTES as usize) {
             let part = Part {

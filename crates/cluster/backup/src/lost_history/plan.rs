@@ -2,6 +2,7 @@
 
 use super::carriers::{Comparison, recovery_command};
 use super::governance::apply_what_is_valid;
+use super::resume_time::resume_time;
 use super::{Governance, Tail, outdated};
 use crate::restore_target::random_writer_id;
 use access::ChangeResult;
@@ -15,7 +16,7 @@ use controls::recovery::{
 use controls::{Action, Exception};
 use journal::{Command, Draft, Entry, Journal, Results, WriterId};
 use ledger::{RECOVERY_SINCE, TimestampNs};
-use node::{MetadataCipher, SystemClock};
+use node::MetadataCipher;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::KeyRing;
 
@@ -47,7 +48,7 @@ pub struct Loss {
 pub struct Plan {
     /// The writer id of the term on every shard, which is also the gap's id.
     writer: WriterId,
-    /// The state after `commands`. Its time is later than every lost entry.
+    /// The state after `commands`. Its time is later than every lost entry that is not in the future.
     pub(super) state: Governance,
     pub(super) commands: Vec<Command>,
     pub(super) stops: BTreeMap<u128, Stop>,
@@ -90,9 +91,7 @@ impl Loss {
         let earlier: Vec<&Gap> = earlier.map(|(_, gap)| gap).collect();
         let fingerprints = earlier.iter().flat_map(|gap| gap.fingerprints.clone()).collect();
         let covered_until = earlier.iter().map(|gap| gap.known_until).fold(after, u64::max);
-        let time = SystemClock::wall_clock_now()
-            .max(current.time)
-            .max(TimestampNs(last_lost + 1));
+        let (time, clock_warning) = resume_time(self.cause, current.time, TimestampNs(last_lost));
         let mut plan = Plan {
             writer: random_writer_id()?,
             state: Governance { time, ..current },
@@ -103,7 +102,7 @@ impl Loss {
             left_out: BTreeSet::new(),
             kept: BTreeSet::new(),
             undone: BTreeSet::new(),
-            warnings: Vec::new(),
+            warnings: Vec::from_iter(clock_warning),
             waiting: 0,
             access_changes: 0,
         };
@@ -417,6 +416,16 @@ impl Plan {
             self.push(Command::Access(command));
         }
         Ok(())
+    }
+
+    /// The id of the gap.
+    pub fn gap_id(&self) -> u128 {
+        self.writer.0
+    }
+
+    /// Whether the ledger has account keys.
+    pub fn has_privacy(&self) -> bool {
+        self.state.controls.privacy().keys().is_some()
     }
 
     /// Describes the plan for the operator, one change per line.

@@ -145,3 +145,15 @@ fn slice<E: Copy>(request: &Events<E>, positions: Range<usize>) -> Events<E> {
         events: request.events[positions].to_vec(),
     }
 }
+
+/// Whether somebody has used the ledger, as opposed to what a node or its probe does by itself.
+pub(crate) fn is_client_write(entry: &Entry, shard: ShardId) -> bool {
+    if let journal::Command::Controls(command) = &entry.command {
+        return matches!(command.action, controls::Action::Compliance(_)) && !command.is_from_system();
+    }
+    steps_of(entry, shard).iter().any(|step| match &step.effect {
+        Effect::Transfers { chain, .. } => chain.events.iter().any(|it| it.ledger != auth::PROBE_LEDGER),
+        Effect::Accounts(chain) => chain.events.iter().any(|it| it.ledger != auth::PROBE_LEDGER),
+        _ => false,
+    })
+}

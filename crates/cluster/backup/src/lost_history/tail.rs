@@ -67,6 +67,17 @@ impl Tail {
         self.before.added_shards as u32 + 1..=self.after.added_shards as u32
     }
 
+    /// Whether this is another timeline whose entries an earlier restore has dealt with. Only one that reaches into the
+    /// future can be later than such a restore.
+    pub fn is_settled_in(&self, surviving: &Governance) -> bool {
+        let mut gaps = surviving.controls.recovery().gaps();
+        !self.is_own
+            && gaps.any(|(_, gap)| {
+                gap.timelines.contains(&self.timeline) && gap.known_until >= self.after.time.0
+            })
+            && self.damage.is_none()
+    }
+
     /// This timeline, and those that it had lost itself.
     pub(super) fn lost_timelines(&self) -> impl Iterator<Item = &String> {
         self.gaps

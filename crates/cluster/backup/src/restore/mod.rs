@@ -3,6 +3,7 @@
 mod base_backup;
 mod outline;
 mod point;
+mod succession;
 mod whole_requests;
 
 pub use point::RestorePoint;
@@ -66,6 +67,8 @@ pub struct RestoreOptions<'a> {
 pub struct RestoreReport {
     /// The last restored block of shard 0.
     pub head: Head,
+    /// The new timeline of shard 0, if one was started.
+    pub timeline: Option<String>,
     pub shards: usize,
     /// The blocks after the target, on all restored shards.
     pub discarded_blocks: u64,
@@ -102,6 +105,11 @@ pub fn run(options: &RestoreOptions<'_>, notify: Notify<'_>) -> Result<RestoreRe
     let destination = options.to.map(|to| options.parse_location(to).context("--to"));
     let destination = destination.transpose()?.filter(|_| !options.dry_run);
     let Source { keys, parts } = Source::open(options, notify)?;
+    let last_claim = parts[0]
+        .0
+        .store()
+        .last_claim_number(&parts[0].0.timeline().ledger)
+        .context("--from")?;
     let locations = destination
         .map(|first| options.locations(first, parts.len()))
         .transpose()?;
@@ -127,6 +135,7 @@ pub fn run(options: &RestoreOptions<'_>, notify: Notify<'_>) -> Result<RestoreRe
         .transpose()?;
     let planned = plan_loss(options, &parts, &keys, copy.as_ref().map(|it| &it.governance))?;
     let plan = &planned.plan;
+    let mut timeline = None;
     let head = match copy.zip(locations.as_deref()) {
         Some((copy, locations)) => {
             // Shard 0 is finished last, so that no node starts on an incomplete ledger.
@@ -143,8 +152,18 @@ pub fn run(options: &RestoreOptions<'_>, notify: Notify<'_>) -> Result<RestoreRe
                     whole_requests::abort_undecided(chain, cut, &mut *target.journal)
                         .with_context(|| format!("shard {shard}"))?;
                 }
+                if shard == 0 && !options.test {
+                    timeline = Some(succession::record(
+                        &*target.reader(),
+                        &parts,
+                        &planned,
+                        last_claim,
+                        notify,
+                    )?);
+                }
                 finish(options, target, &locations[shard], &parts[shard], &keys, notify)?;
             }
+
             copy.head
         }
         None => Head::from_block(&parts[0].0.block(parts[0].1.height)?),
@@ -165,9 +184,13 @@ pub fn run(options: &RestoreOptions<'_>, notify: Notify<'_>) -> Result<RestoreRe
     for damage in parts.iter().flat_map(|(chain, _)| chain.damage()) {
         notify(Notice::Warning(damage.to_string()));
     }
+    if timeline.is_some() {
+        succession::warn_if_source_grows(&parts, notify);
+    }
     let blocks_after_cut = |(chain, cut): &(Chain, Cut)| chain.head().0.saturating_sub(cut.height.0);
     Ok(RestoreReport {
         head,
+        timeline,
         shards: parts.len(),
         discarded_blocks: parts.iter().map(blocks_after_cut).sum(),
         discarded_transfers,
@@ -302,13 +325,15 @@ fn plan_loss(
             later_shards.push((chain, cut));
         }
     }
-    let loss = Loss {
+    let mut loss = Loss {
         cause: GapCause::Restore,
         tails,
         leave_out: options.leave_out.to_vec(),
         has_list: options.discarded.is_some() || options.await_replay,
     };
-    let plan = loss.plan(loss.surviving(), keys)?;
+    let surviving = loss.surviving();
+    loss.tails.retain(|it| !it.is_settled_in(&surviving));
+    let plan = loss.plan(surviving, keys)?;
     Ok(PlannedLoss {
         loss,
         plan,
@@ -409,7 +434,8 @@ fn finish(
     let branch_result = Archiver::with_new_timeline(chain.store().clone(), &*blocks, last_shared_height)
         .and_then(|mut archiver| {
             archiver.upload(&*blocks)?;
-            archiver.record_completeness(SystemClock::wall_clock_now())
+            archiver
+                .record_completeness(SystemClock::after(blocks.read(blocks.head())?.timestamp).trusted_now())
         });
     if let Err(error) = branch_result {
         notify(Notice::Warning(format!(

@@ -77,7 +77,14 @@ impl ClusterDoctor<'_> {
             .warnings
             .iter()
             .map(|it| unknown(it, "Check that `ssh` reaches the host as root."));
+        let active = crate::node_problems(self.topology, self.secrets_dir);
+        status.healthy &= active.is_empty();
         let outcomes = problems
+            .chain(
+                active
+                    .iter()
+                    .map(|(host, it)| fail(format!("{host}: {}", it.describe()), &it.remedy)),
+            )
             .chain(warnings)
             .chain(status.healthy.then(|| pass("the cluster is healthy")));
         Ok(outcomes

@@ -115,7 +115,7 @@ impl Finding {
 #[serde(tag = "status", rename_all = "snake_case")]
 pub enum Outcome {
     Pass { detail: String },
-    Fail { detail: String, remedy: &'static str },
+    Fail { detail: String, remedy: String },
     Unknown { detail: String, remedy: &'static str },
 }
 
@@ -125,10 +125,10 @@ fn pass(detail: impl Into<String>) -> Outcome {
     }
 }
 
-fn fail(detail: impl Into<String>, remedy: &'static str) -> Outcome {
+fn fail(detail: impl Into<String>, remedy: &str) -> Outcome {
     Outcome::Fail {
         detail: detail.into(),
-        remedy,
+        remedy: remedy.to_owned(),
     }
 }
 

@@ -5,6 +5,7 @@ use super::samples::{Samples, body};
 use super::{CERTIFICATE_DAYS_MIN, Check, Finding, Outcome, fail, pass, pass_if, unknown, unobserved};
 use crate::host_manager::run_to_completion;
 use crate::http::HttpResponse;
+use api_types::problems::ActiveProblems;
 use std::path::Path;
 use std::process::Command;
 
@@ -94,7 +95,13 @@ impl NodeDoctor<'_> {
             Err(error) => fail(error, "See the node's log."),
         };
         let samples = Samples::fetch(|| get("/metrics"));
-        let mut findings = vec![Check::Health.finding(&subject, health)];
+        let status: ActiveProblems = get("/status")
+            .ok()
+            .and_then(|it| serde_json::from_str(&it).ok())
+            .unwrap_or_default();
+        let outcomes = status.problems.iter().map(|it| fail(it.describe(), &it.remedy));
+        let outcomes = outcomes.chain(status.problems.is_empty().then_some(health));
+        let mut findings: Vec<_> = outcomes.map(|it| Check::Health.finding(&subject, it)).collect();
         findings.extend(check_node(&subject, &samples));
         findings.extend(check_writer(&subject, &samples));
         findings

@@ -477,7 +477,8 @@ impl Guard for CommandGuard<'_> {
             self.usage.chain_owners.insert(owner);
         }
         if let Some(booked_at) = self.usage.first_booked_at {
-            self.count_replayed(candidate, booked_at);
+            // Only a restore that discarded future time has an origin that is later.
+            self.count_replayed(candidate, booked_at.min(candidate.now));
             return Ok(());
         }
         let (ledger, actor) = (transfer.ledger.0, self.actor);

@@ -2,9 +2,11 @@
 //! segments and the page of every 64th block. The pages of older segments are learned when they are read.
 
 use super::segment::PAGE_BYTES;
+use super::watch::LastWrite;
 use ledger::Height;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
 /// The interval between indexed blocks. Blocks in between are found by scanning forward.
 const INDEX_STRIDE: u64 = 64;
@@ -14,6 +16,8 @@ const INDEX_STRIDE: u64 = 64;
 pub(crate) struct BlockIndex {
     head: AtomicU64,
     segments: RwLock<Vec<SegmentIndex>>,
+    last_write: Mutex<Option<LastWrite>>,
+    suspects: Mutex<BTreeSet<Height>>,
 }
 
 /// The index of one segment.
@@ -70,7 +74,22 @@ impl BlockIndex {
         Self {
             head: AtomicU64::new(head.0),
             segments: RwLock::new(segments),
+            ..Self::default()
         }
+    }
+
+    pub(super) fn last_write(&self) -> MutexGuard<'_, Option<LastWrite>> {
+        self.last_write.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The first heights of the segments in which a read has failed.
+    pub(super) fn suspects(&self) -> MutexGuard<'_, BTreeSet<Height>> {
+        self.suspects.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn first_heights(&self) -> Vec<Height> {
+        let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
+        segments.iter().map(|it| it.first_height).collect()
     }
 
     /// The last durable block.

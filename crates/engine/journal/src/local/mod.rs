@@ -10,18 +10,20 @@ mod index;
 mod prepare;
 mod reader;
 mod recover;
+mod repair;
 mod segment;
+mod watch;
 mod watermark;
 
 use crate::{
-    AppendError, BODY_BYTES_MAX, BlockCopy, BlockEncryptor, BlockReader, Draft, Head, Import, Journal,
-    JournalError, ShardId, Term,
+    AppendError, BODY_BYTES_MAX, BlockCopy, BlockEncryptor, BlockReader, Draft, HEADER_BYTES, Head, Import,
+    Journal, JournalError, ShardId, Term,
 };
 pub use compactor::{CompactStatus, SegmentCompactor};
 use index::BlockIndex;
 use ledger::Height;
 pub use prepare::{PrepareStatus, SegmentPreparer};
-use reader::LocalReader;
+pub use reader::LocalReader;
 pub(crate) use recover::{Tail, classify_tail};
 pub use segment::has_segments;
 use segment::{PADDING, erase, segment_file_name};
@@ -30,6 +32,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{KeyRing, Storage, StorageFile};
+pub use watch::JournalWatch;
+use watch::LastWrite;
 use watermark::Watermark;
 pub(crate) use watermark::read as read_watermark;
 
@@ -154,6 +158,27 @@ impl LocalJournal {
         ))
     }
 
+    /// Like [`Self::open`], but changes nothing. A torn tail is ignored.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_read_only(
+        directory: &Path,
+        keys: KeyRing,
+        shard: ShardId,
+    ) -> Result<LocalReader, JournalError> {
+        let storage = Arc::new(storage::ReadOnlyFileSystem);
+        let recovery = recover::recover(&*storage, directory, &keys, shard)?;
+        let index = Arc::new(BlockIndex::new(recovery.head.height, recovery.segments));
+        Ok(LocalReader {
+            storage,
+            directory: directory.to_owned(),
+            index,
+            keys,
+            shard,
+        })
+    }
+
     /// Returns the segment preparer, which the caller should run on a background thread.
     #[must_use]
     pub fn preparer(&self) -> SegmentPreparer {
@@ -196,6 +221,12 @@ impl LocalJournal {
             }
             if active.length.saturating_sub(active.offset) >= disk_bytes {
                 return Ok(());
+            }
+            // A segment in another directory would hide the loss of this one. The block waits, as it does for space.
+            if !active.file.is_at(&active.path) {
+                return Err(AppendError::Full(io::Error::other(
+                    "the open segment was deleted or replaced",
+                )));
             }
         }
         let path = self
@@ -282,6 +313,14 @@ impl LocalJournal {
             // The block is already durable. A stale watermark only weakens damage detection during recovery.
             tracing::warn!(%error, file = %self.watermark.path.display(), "failed to write the watermark");
         }
+        *self.index.last_write() = Some(LastWrite {
+            path: active.path.clone(),
+            file: active.file.clone(),
+            offset: active.offset,
+            header_end: *self.buffer[..HEADER_BYTES]
+                .last_chunk()
+                .expect("a header ends with its checksum"),
+        });
         for (head, disk_bytes) in blocks {
             self.index
                 .publish_block(head.height, active.offset, active.is_empty);

@@ -8,14 +8,16 @@ use crate::{
     JournalError, ShardId,
 };
 use ledger::Height;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{KeyRing, Storage};
 
 /// The read-ahead size for scans.
 const SCAN_READ_AHEAD_BYTES: u64 = 256 << 10;
 
-pub(crate) struct LocalReader {
+/// The segment files of a local journal.
+#[derive(Clone)]
+pub struct LocalReader {
     pub(crate) storage: Arc<dyn Storage>,
     pub(crate) directory: PathBuf,
     pub(crate) index: Arc<BlockIndex>,
@@ -24,6 +26,10 @@ pub(crate) struct LocalReader {
 }
 
 impl BlockReader for LocalReader {
+    fn as_local(&self) -> Option<&Self> {
+        Some(self)
+    }
+
     fn head(&self) -> Height {
         self.index.head()
     }
@@ -33,7 +39,9 @@ impl BlockReader for LocalReader {
         if height.0 == 0 || height > head {
             return Err(JournalError::NoBlock { height, head });
         }
-        self.cursor(height, height, PAGE_BYTES).next_block()
+        self.cursor(height, height, PAGE_BYTES)
+            .next_block()
+            .inspect_err(|_| self.suspect(height))
     }
 
     fn scan(&self, from: Height) -> BlockScan<'_> {
@@ -50,6 +58,24 @@ impl BlockReader for LocalReader {
 }
 
 impl LocalReader {
+    /// The segment that the writer has open stays readable after it has lost its name, so that it can be archived.
+    fn open_segment(&self, path: &Path, read_ahead: u64) -> Result<Segment, JournalError> {
+        let open = self
+            .index
+            .last_write()
+            .as_ref()
+            .filter(|it| it.path == path)
+            .map(|it| it.file.clone());
+        match open.filter(|file| !file.is_at(path)) {
+            Some(file) => Segment::from_file(file, path, read_ahead),
+            None => Segment::open(&*self.storage, path, read_ahead),
+        }
+    }
+
+    pub(super) fn scan_range(&self, first: Height, last: Height) -> BlockScan<'_> {
+        Box::new(self.cursor(first, last, SCAN_READ_AHEAD_BYTES))
+    }
+
     fn cursor(&self, from: Height, last_height: Height, read_ahead: u64) -> BlockCursor<'_> {
         BlockCursor {
             reader: self,
@@ -120,6 +146,7 @@ impl BlockCursor<'_> {
         }
         let result = read(self);
         if result.is_err() {
+            self.reader.suspect(self.next_height);
             // Blocks after an error cannot be trusted.
             self.last_height = Height(0);
         }
@@ -143,7 +170,7 @@ impl BlockCursor<'_> {
             }
         })?;
         let path = self.reader.directory.join(segment_file_name(start.first_height));
-        let mut segment = Segment::open(&*self.reader.storage, &path, self.read_ahead)?;
+        let mut segment = self.reader.open_segment(&path, self.read_ahead)?;
         if segment.is_compacted() {
             start = SearchStart::nearest(start.first_height, segment.stored_index(), self.next_height);
         }

@@ -134,7 +134,9 @@ impl RecoveryScan<'_> {
             match tail {
                 Tail::Clean => {}
                 Tail::Torn(torn) if is_last => {
-                    erase_torn_tail(&segment, &torn)?;
+                    if !self.storage.is_read_only() {
+                        erase_torn_tail(&segment, &torn)?;
+                    }
                     torn_tail = Some(torn);
                 }
                 Tail::Torn(torn) => {
@@ -231,6 +233,7 @@ impl RecoveryScan<'_> {
         };
         if let Some((offset, length)) = last_block
             && decrypt
+            && !self.storage.is_read_only()
             && !segment.is_compacted()
         {
             self.rewrite_block(segment, offset, length)?;

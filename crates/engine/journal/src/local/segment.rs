@@ -127,6 +127,14 @@ impl Segment {
         let file = storage
             .open(path)
             .map_err(|source| io_error("open", path, source))?;
+        Self::from_file(file, path, read_ahead)
+    }
+
+    pub(crate) fn from_file(
+        file: Arc<dyn StorageFile>,
+        path: &Path,
+        read_ahead: u64,
+    ) -> Result<Self, JournalError> {
         let disk_bytes = file
             .length()
             .map_err(|source| io_error("get the length of", path, source))?;

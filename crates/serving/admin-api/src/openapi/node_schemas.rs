@@ -57,7 +57,17 @@ pub(super) fn node_schemas() -> Vec<Field> {
         ("settings", settings),
     ];
     let ready = json!({ "type": "boolean", "description": "Whether the node accepts writes." });
-    let rules_fields = vec![
+    let problem_fields = vec![
+        ("code", text("A stable code, such as NOD-0040.")),
+        ("title", text("The kind of problem.")),
+        ("cause", text("What the node has observed.")),
+        ("remedy", text("What to do.")),
+    ];
+    let optional_fields = vec![
+        (
+            "problems",
+            array_of("ActiveProblem", "The node's active problems."),
+        ),
         ("rules_version", uint32("The active rules version.")),
         (
             "rules_known",
@@ -86,7 +96,15 @@ pub(super) fn node_schemas() -> Vec<Field> {
             response_schema(
                 "The node's status.",
                 join_fields(status_fields, progress_fields()),
-                rules_fields,
+                optional_fields,
+            ),
+        ),
+        (
+            "ActiveProblem",
+            response_schema(
+                "Something that an operator must put right.",
+                problem_fields,
+                vec![],
             ),
         ),
         ("Report", any_object("The report on one writer change.")),

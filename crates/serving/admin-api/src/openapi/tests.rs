@@ -165,6 +165,7 @@ const OPERATION_IDS: &[&str] = &[
     "changeActor",
     "closeCase",
     "closePeriod",
+    "confirmClock",
     "createAccounts",
     "createActor",
     "createKey",

@@ -143,7 +143,10 @@ async fn read_upload(
             future_payments: choice("later", later, &FUTURE_PAYMENTS)?,
             refuse_duplicates: true,
             confirmations: confirmation.into_iter().collect(),
-            ..ImportOptions::new(jiff::Timestamp::now())
+            ..ImportOptions::new(
+                jiff::Timestamp::UNIX_EPOCH
+                    + std::time::Duration::from_nanos(state.gateway.clock().trusted_now().0),
+            )
         },
         mapping: stored_mapping(state)?.ok_or(ApiError::NoPaymentMapping)?,
         port: GatewayPort::new(state, call),

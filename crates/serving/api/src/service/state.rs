@@ -64,9 +64,9 @@ pub struct ApiServices {
     pub shards: Option<Arc<ShardNetwork>>,
 }
 
-/// The failures found by the most recent health check.
+/// When the node was last probed, and whether it passed.
 #[derive(Debug, Default)]
-pub(crate) struct HealthCache(pub tokio::sync::Mutex<Option<(Instant, Vec<String>)>>);
+pub(crate) struct HealthCache(pub tokio::sync::Mutex<Option<(Instant, bool)>>);
 
 impl ApiState {
     /// The node's status, including the reason why it accepts no writes.

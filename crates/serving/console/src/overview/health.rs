@@ -5,6 +5,7 @@ use crate::json::Json as _;
 use crate::operations::{alerts, decimal, is_archive_late, shards};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
+use api_types::problems::ActiveProblems;
 use maud::{Markup, html};
 use serde_json::Value;
 
@@ -129,6 +130,16 @@ fn value_of(reading: &Reading) -> Option<&Value> {
 /// The findings, most severe first.
 pub(super) fn findings(v: &Visitor, readings: &Readings) -> Vec<Finding> {
     let mut findings = Findings::default();
+    let status =
+        value_of(&readings.status).and_then(|it| serde_json::from_value::<ActiveProblems>(it.clone()).ok());
+    for problem in status.unwrap_or_default().problems {
+        findings.add(
+            Tone::Warn,
+            CLUSTER,
+            t!(v, "overview-check-failed"),
+            &problem.to_string(),
+        );
+    }
     if let Some(map) = value_of(&readings.map) {
         findings.add_cluster(v, map);
     }

@@ -37,6 +37,7 @@ type Reading = Option<Result<Value, Problem>>;
 struct Readings {
     ready: Reading,
     checks: Reading,
+    status: Reading,
     map: Reading,
     shards: Reading,
     alerts: Reading,
@@ -60,9 +61,10 @@ impl Readings {
             }
             read("listShards", "/v1/shards").await
         };
-        let (ready, checks, map, shards, alerts, backups, activity) = tokio::join!(
+        let (ready, checks, status, map, shards, alerts, backups, activity) = tokio::join!(
             read("ready", "/readyz"),
             read("deepHealth", "/healthz/deep"),
+            read("status", "/status"),
             read("getClusterMap", "/cluster/map"),
             read_shards,
             read("listAlerts", "/cluster/alerts?firing=true"),
@@ -72,6 +74,7 @@ impl Readings {
         Self {
             ready,
             checks,
+            status,
             map,
             shards,
             // A node without a monitoring host has no alerts.

@@ -72,6 +72,9 @@ pub struct Config {
     /// The validated settings of connections to external services.
     #[serde(skip)]
     pub loaded_outbound: LoadedOutbound,
+    /// The clock of shard 0, for a shard in its process.
+    #[serde(skip)]
+    pub clock: Option<Arc<node::SystemClock>>,
     /// The file that this configuration was read from.
     #[serde(skip)]
     pub file: Option<PathBuf>,
@@ -181,6 +184,8 @@ pub struct NodeConfig {
     pub index_lag_rows_max: u64,
     /// Blocks that take longer than this to become durable, in milliseconds, are logged. Default: 100.
     pub slow_block_ms: u64,
+    /// A standalone node's clock needs a confirmation if it starts this many days after its last entry. Default: 35.
+    pub clock_gap_max_days: u32,
     /// Rows that the history index buffers in memory before flushing. Default: 131,072.
     pub index_flush_rows: u32,
     /// Memory for the newest blocks, which followers and the change feed read. Default: 1/256 of the available memory,
@@ -227,6 +232,7 @@ impl Default for NodeConfig {
             snapshot_every_blocks: options.snapshot_every_blocks,
             index_lag_rows_max: options.index_lag_rows_max,
             slow_block_ms: options.slow_block_ms,
+            clock_gap_max_days: (node::CLOCK_GAP_MAX.as_secs() / 86_400) as u32,
             index_flush_rows: options.index_flush_rows,
             block_cache_bytes: None,
             disk_reserve_bytes: options.disk_reserve_bytes,
@@ -319,6 +325,7 @@ impl Config {
                 self.node.block_cache_bytes.unwrap_or(1) as u64,
             ),
             ("node.slow_block_ms", self.node.slow_block_ms),
+            ("node.clock_gap_max_days", self.node.clock_gap_max_days.into()),
             ("node.index_flush_rows", u64::from(self.node.index_flush_rows)),
         ];
         for (name, value) in positive_settings {
@@ -420,6 +427,11 @@ impl Config {
             snapshot_every_blocks: node.snapshot_every_blocks,
             index_lag_rows_max: node.index_lag_rows_max,
             slow_block_ms: node.slow_block_ms,
+            clock: self.clock.clone(),
+            clock_gap_max: self
+                .cluster
+                .is_none()
+                .then(|| std::time::Duration::from_hours(24 * u64::from(node.clock_gap_max_days))),
             index_flush_rows: node.index_flush_rows,
             block_cache_bytes: node.block_cache_bytes.unwrap_or_else(sizing::block_cache_bytes),
             disk_reserve_bytes: node.disk_reserve_bytes,

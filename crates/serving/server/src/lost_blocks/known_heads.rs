@@ -59,6 +59,10 @@ impl KnownHead {
         })
     }
 
+    pub fn is_in_future(&self) -> bool {
+        self.time > node::SystemClock::wall_clock_now().0
+    }
+
     pub fn height(&self) -> Height {
         Height(self.height)
     }
@@ -191,6 +195,16 @@ impl KnownHeads {
                 .set(archive::ledger_name(&*node.journal_reader()).ok()?);
         }
         let head = KnownHead::new(self.0.ledger.get()?, head, "this node");
+        // A writer has passed the check, and may have discarded a head that lay in the future.
+        let is_writer = !node.status().is_follower;
+        if let Some(newest) = self
+            .lock()
+            .newest
+            .as_mut()
+            .filter(|it| is_writer && it.is_in_future())
+        {
+            newest.clone_from(&head);
+        }
         self.add(Some(head.clone()));
         Some(head)
     }

@@ -65,10 +65,22 @@ fn has_lost(journal: &dyn BlockReader, known: &KnownHead) -> Result<bool> {
     {
         return Ok(false);
     }
-    Ok(!has_gap_after(
-        journal,
-        last_block_where(journal, |block| block.timestamp.0 <= known.time)?,
-    )?)
+    let before_loss = last_block_where(journal, |block| block.timestamp.0 <= known.time)?;
+    Ok(!has_gap_after(journal, before_loss)? && !has_discarded_future(journal, known)?)
+}
+
+/// Whether the head was written with a wrong clock, and a restore has returned to the true time.
+fn has_discarded_future(journal: &dyn BlockReader, known: &KnownHead) -> Result<bool> {
+    if !known.is_in_future() {
+        return Ok(false);
+    }
+    let covers = |entry: &journal::Entry| matches!(entry.command.recovery_action(), Some(RecoveryAction::RecordGap(gap)) if gap.known_until >= known.time);
+    for block in journal.scan(Height(1)) {
+        if block?.entries.iter().any(covers) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Fails if the journal has lost the head.

@@ -2,6 +2,7 @@
 
 use super::{keys, read};
 use crate::command_line::backups::ArchiveFixture;
+use crate::support::problems::assert_views;
 use account_keys::{AccountKeys, CredentialState, KeyStore};
 use connect::http::{HttpRequest, HttpResponse};
 use data_encoding::BASE64URL_NOPAD;
@@ -150,6 +151,7 @@ fn a_node_renews_its_vault_token_and_reports_its_revocation() {
 
     vault.call("auth/token/revoke", &token);
     probe_until("shanraq_key_provider_failing 1");
+    assert_views(&node, "KEY-0016", true);
     eventually(|| read(&fixture, "log").contains("KEY-0016"));
     let created = vault.call("auth/token/create", &json!({ "policies": ["ledger"] }));
     fs::write(
@@ -158,6 +160,7 @@ fn a_node_renews_its_vault_token_and_reports_its_revocation() {
     )
     .unwrap();
     probe_until("shanraq_key_provider_failing 0");
+    assert_views(&node, "KEY-0016", false);
 }
 
 #[test]

@@ -8,8 +8,6 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::Command;
 
-const LIBFAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
-
 /// One process for each shard. The added ones read a copy of the key file.
 struct Processes {
     directory: tempfile::TempDir,
@@ -58,16 +56,8 @@ impl Processes {
     }
 
     fn serve_with_clock(&self, shard: usize, offset: &str) -> Command {
-        assert!(
-            fs::exists(LIBFAKETIME).unwrap(),
-            "run `cargo xtask setup` to install libfaketime"
-        );
         let mut serve = self.serve(shard);
-        serve
-            .env("LD_PRELOAD", LIBFAKETIME)
-            .env("FAKETIME", offset)
-            .env("DONT_FAKE_MONOTONIC", "1")
-            .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+        harness::clock::shift(&mut serve, offset);
         serve
     }
 }

@@ -14,8 +14,8 @@ pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
         "incidents",
     )];
     alerts.extend([
-        alert(
-            "BackgroundTaskStuck",
+alert("NodeHasProblem", Ticket, "5m", "shanraq_problem > 0", "The node on {{ $labels.host }} has the problem {{ $labels.code }}. Its status names the cause and the remedy.", "problems"),
+alert("BackgroundTaskStuck",
             Ticket,
             "5m",
             "shanraq_task_stuck > 0",

@@ -1,0 +1,140 @@
+//! Every kind of problem that a node reports. `docs/runbooks/problems.md` has a row for each.
+
+use super::Effect::{FailsCheck, Reported, StopsWrites};
+use super::ProblemKind;
+
+pub const JOURNAL_LOST: ProblemKind = ProblemKind {
+    code: "NOD-0040",
+    title: "the journal was deleted, replaced or unmounted",
+    effect: StopsWrites("journal"),
+    grace_s: 0,
+    remedy: "Put the same files back. Otherwise wait for the archive to catch up, stop the node, and run `shanraq backup restore`.",
+};
+
+pub const SUPERSEDED: ProblemKind = ProblemKind {
+    code: "NOD-0041",
+    title: "a restored ledger has replaced this one",
+    effect: StopsWrites("timeline"),
+    grace_s: 0,
+    remedy: "Stop this node, and start the restored ledger. To abandon that one instead, run `shanraq backup reclaim --dir DIRECTORY --to ARCHIVE`.",
+};
+
+pub const CLOCK_JUMPED: ProblemKind = ProblemKind {
+    code: "NOD-0010",
+    title: "the ledger does not follow the system clock",
+    effect: FailsCheck("clock"),
+    grace_s: 0,
+    remedy: "Correct the system clock. If it is right, run `shanraq node confirm-clock`.",
+};
+
+pub const HEAD_IN_FUTURE: ProblemKind = ProblemKind {
+    code: "NOD-0042",
+    title: "the journal is ahead of the system clock",
+    effect: FailsCheck("clock"),
+    grace_s: 0,
+    remedy: "Correct the system clock. If it is right, restore the ledger to before the jump and replay; see docs/runbooks/clocks.md.",
+};
+
+pub const STORAGE_FULL: ProblemKind = ProblemKind {
+    code: "NOD-0013",
+    title: "storage is full",
+    effect: Reported,
+    grace_s: 0,
+    remedy: "Free disk space; see docs/runbooks/disk-full.md.",
+};
+
+pub const DISK_FAILING: ProblemKind = ProblemKind {
+    code: "NOD-0043",
+    title: "the data directory fails",
+    effect: FailsCheck("disk"),
+    grace_s: 0,
+    remedy: "Check its disk, its mount and its permissions.",
+};
+
+pub const HEAD_UNREADABLE: ProblemKind = ProblemKind {
+    code: "NOD-0044",
+    title: "the newest blocks cannot be read",
+    effect: FailsCheck("chain"),
+    grace_s: 10,
+    remedy: "Check the journal's disk or database.",
+};
+
+pub const SEGMENT_DAMAGED: ProblemKind = ProblemKind {
+    code: "NOD-0045",
+    title: "the journal is damaged",
+    effect: FailsCheck("chain"),
+    grace_s: 0,
+    remedy: "Make the archive available to the node. Without one, put back a copy of the file, or restore the ledger.",
+};
+
+pub const LAGGING: ProblemKind = ProblemKind {
+    code: "NOD-0046",
+    title: "the node is behind",
+    effect: FailsCheck("lag"),
+    grace_s: 30,
+    remedy: "Check its disk, its CPU and its connection to the writer.",
+};
+
+pub const BLOCKS_LOST: ProblemKind = ProblemKind {
+    code: "NOD-0028",
+    title: "the node refuses to lead",
+    effect: FailsCheck("journal"),
+    grace_s: 0,
+    remedy: "Put the complete journal back, or restore the ledger.",
+};
+
+pub const DATABASE_REFUSES: ProblemKind = ProblemKind {
+    code: "NOD-0047",
+    title: "the journal's database accepts no writes",
+    effect: Reported,
+    grace_s: 3,
+    remedy: "Check that PostgreSQL has a writable primary, accepts the node's password, and has its standbys.",
+};
+
+pub const KEY_FILE_UNUSABLE: ProblemKind = ProblemKind {
+    code: "KEY-0014",
+    title: "the key file is unusable",
+    effect: FailsCheck("keys"),
+    grace_s: 0,
+    remedy: "Do not restart the node. Put the key file back; see docs/how-to/manage-data-keys.md.",
+};
+
+pub const KEY_PROVIDER_FAILING: ProblemKind = ProblemKind {
+    code: "KEY-0016",
+    title: "the key provider fails",
+    effect: Reported,
+    grace_s: 0,
+    remedy: "Do not restart the node. Repair the provider or its credentials; see docs/how-to/manage-data-keys.md.",
+};
+
+pub const ACCOUNT_KEYS_MISSING: ProblemKind = ProblemKind {
+    code: "PRV-0002",
+    title: "payments with text are refused",
+    effect: Reported,
+    grace_s: 3,
+    remedy: "Set `privacy.key_store` to the ledger's key store, and make it reachable.",
+};
+
+pub const ARCHIVE_FAILING: ProblemKind = ProblemKind {
+    code: "NOD-0048",
+    title: "uploads to the archive fail",
+    effect: Reported,
+    grace_s: 3,
+    remedy: "Check the store and its credentials; see docs/runbooks/archive.md.",
+};
+
+pub const CERTIFICATE_INVALID: ProblemKind = ProblemKind {
+    code: "NOD-0049",
+    title: "a certificate has expired or was not loaded",
+    effect: Reported,
+    grace_s: 0,
+    remedy: "Install a valid certificate together with its key; see docs/runbooks/certificates.md.",
+};
+
+pub const TASK_FAILING: ProblemKind = ProblemKind {
+    code: "NOD-0050",
+    title: "a background task keeps failing",
+    effect: Reported,
+    grace_s: 0,
+    remedy: "See the node's log, and docs/runbooks/restart.md.",
+};

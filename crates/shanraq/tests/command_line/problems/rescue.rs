@@ -1,0 +1,67 @@
+//! Tests that a ledger survives deleted, damaged and read-only files.
+
+use super::{SMALL_SEGMENTS, Scene};
+use crate::on_postgres::support::Payments as _;
+use harness::binary::run_checked;
+use harness::wait::eventually;
+use std::fs;
+use std::process::Command;
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn what_was_acknowledged_after_the_journal_was_deleted_reaches_the_archive() {
+    let mut scene = Scene::start("");
+    eventually(|| fs::remove_dir_all(scene.files.path("data/journal")).is_ok());
+    let refused = (5..50_000)
+        .find(|&id| scene.node.try_pay(id..id + 1).is_none())
+        .unwrap();
+    scene.files.wait_for_archive(&scene.node);
+    scene.node.kill();
+    scene.files.restore("restored", &[]).json();
+    assert_eq!(
+        scene.files.verified_balance("restored"),
+        u64::from(refused - 1) * 5
+    );
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_start_repairs_sealed_segments_from_the_archive() {
+    let mut scene = Scene::start(SMALL_SEGMENTS);
+    scene.node.kill();
+    let segments = scene.segments();
+    fs::remove_file(&segments[0]).unwrap();
+    fs::write(&segments[1], "damaged").unwrap();
+    scene.restart(SMALL_SEGMENTS);
+    eventually(|| {
+        scene
+            .node
+            .get_text("/metrics")
+            .lines()
+            .any(|it| it.starts_with("shanraq_journal_repaired_segments_total") && !it.ends_with(" 0"))
+    });
+    scene.node.kill();
+    assert_eq!(scene.files.verified_balance("data"), 20);
+}
+
+#[test]
+#[ignore = "needs root, to mount"]
+fn a_ledger_mounted_read_only_by_root_is_rescued() {
+    let mut scene = Scene::start("");
+    scene.node.pay(5..6);
+    scene.node.kill();
+    let script = r#"mount --bind -o ro data data
+        "$0" node verify --dir data
+        "$0" node inspect --dir data
+        "$0" node migrate --from data --to moved
+        "$0" backup create --dir data --to archive"#;
+    run_checked(
+        Command::new("unshare")
+            .args(["--mount", "sh", "-ec", script, harness::binary::path()])
+            .current_dir(scene.files.path("")),
+    );
+    scene.files.restore("restored", &[]).json();
+    for directory in ["restored", "moved"] {
+        assert_eq!(scene.files.verified_balance(directory), 25);
+    }
+}

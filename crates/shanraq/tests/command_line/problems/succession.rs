@@ -1,0 +1,34 @@
+//! Tests that only one copy of a restored ledger writes.
+
+use super::Scene;
+use crate::on_postgres::support::Payments as _;
+use harness::wait::eventually;
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn the_first_payment_of_a_restored_ledger_supersedes_its_source() {
+    let mut scene = Scene::start("");
+    scene.node.kill();
+    let restored = scene.serve_restored(&[]);
+    scene.files.wait_for_archive(&restored);
+    scene.restart("");
+    assert_eq!(
+        scene.node.pay(5..6),
+        ["created"],
+        "an unused restore supersedes nothing"
+    );
+
+    restored.pay(6..7);
+    eventually(|| scene.files.path("data/superseded").exists());
+    assert_eq!(scene.node.try_pay(7..8), None);
+    scene.take_away("archive");
+    scene.restart("");
+    assert_eq!(scene.node.try_pay(7..8), None, "the verdict needs no archive");
+    assert_eq!(restored.pay(7..8), ["created"]);
+
+    scene.put_back("archive");
+    scene.reclaim();
+    eventually(|| restored.has_problem("NOD-0041") && !scene.node.has_problem("NOD-0041"));
+    assert_eq!(restored.try_pay(8..9), None);
+    assert_eq!(scene.node.pay(8..9), ["created"]);
+}

@@ -6,11 +6,11 @@
 use crate::PaymentsError;
 use crate::model::{Batch, Initiation, Payment};
 use crate::walk::{PaymentFile, VisitedPayment, Visitor, WalkEvent};
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::cell::LazyCell;
 use std::io::{self, Read, Seek, Write};
-use storage::{DataKey, KeyId, Nonce, TAG_BYTES};
 use tempfile::SpooledTempFile;
 
 const CHUNK_BYTES: usize = 256 << 10;
@@ -26,9 +26,9 @@ enum Record<'a> {
 
 struct Spool {
     file: SpooledTempFile,
-    key: LazyCell<DataKey>,
-    /// The length and the tag of each chunk in the file.
-    chunks: Vec<(usize, [u8; TAG_BYTES])>,
+    key: LazyCell<LessSafeKey>,
+    /// The length of each chunk in the file.
+    chunks: Vec<usize>,
     /// The records that follow the last chunk.
     tail: Vec<u8>,
     /// That of the last payment, until it ends.
@@ -36,7 +36,13 @@ struct Spool {
 }
 
 fn nonce(chunk: usize) -> Nonce {
-    (chunk as u128).to_le_bytes().as_chunks().0[0]
+    Nonce::assume_unique_for_key((chunk as u128).to_le_bytes().as_chunks().0[0])
+}
+
+fn random_key() -> LessSafeKey {
+    let mut bytes = [0; 32];
+    aws_lc_rs::rand::fill(&mut bytes).expect("the system's random generator works");
+    LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &bytes).expect("the key has 256 bits"))
 }
 
 fn unreadable(error: impl std::error::Error) -> PaymentsError {
@@ -49,7 +55,7 @@ impl Spool {
     fn new() -> Self {
         Self {
             file: SpooledTempFile::new(CHUNK_BYTES),
-            key: LazyCell::new(|| DataKey::generate(KeyId(1))),
+            key: LazyCell::new(random_key),
             chunks: Vec::new(),
             tail: Vec::new(),
             batch: None,
@@ -75,9 +81,11 @@ impl Spool {
     fn push(&mut self, record: &Record<'_>) -> io::Result<()> {
         self.tail = postcard::to_extend(record, std::mem::take(&mut self.tail)).map_err(io::Error::other)?;
         if self.tail.len() >= CHUNK_BYTES {
-            let tag = self.key.encrypt(nonce(self.chunks.len()), &[], &mut self.tail);
+            self.key
+                .seal_in_place_append_tag(nonce(self.chunks.len()), Aad::empty(), &mut self.tail)
+                .map_err(io::Error::other)?;
             self.file.write_all(&self.tail)?;
-            self.chunks.push((self.tail.len(), tag));
+            self.chunks.push(self.tail.len());
             self.tail.clear();
         }
         Ok(())
@@ -105,13 +113,14 @@ impl Spool {
         };
         self.file.rewind().map_err(unreadable)?;
         let mut bytes = Vec::new();
-        for (chunk, (length, tag)) in self.chunks.iter().enumerate() {
+        for (chunk, length) in self.chunks.iter().enumerate() {
             bytes.resize(*length, 0);
             self.file.read_exact(&mut bytes).map_err(unreadable)?;
-            self.key
-                .decrypt(nonce(chunk), &[], &mut bytes, tag)
-                .map_err(unreadable)?;
-            visit_all(&bytes)?;
+            visit_all(
+                self.key
+                    .open_in_place(nonce(chunk), Aad::empty(), &mut bytes)
+                    .map_err(unreadable)?,
+            )?;
         }
         visit_all(&self.tail)
     }

@@ -12,7 +12,7 @@ const CASES_PER_COMMAND_MAX: usize = 1_000;
 impl Review {
     /// The closed accounts that have passed their retention period and are not erased yet.
     fn expired_accounts<'a>(&self, accounts: impl Iterator<Item = &'a Account>) -> Vec<Account> {
-        let (privacy, now) = (self.controls.privacy(), now_ns());
+        let (privacy, now) = (self.controls.privacy(), self.now_ns);
         let Some(days) = privacy.retention().customer_text_days else {
             return Vec::new();
         };
@@ -93,7 +93,7 @@ impl Service {
     async fn expired_cases(&self, review: &Review) -> Result<(Vec<u64>, u32), ReadError> {
         let (privacy, compliance) = (review.controls.privacy(), review.controls.compliance());
         let (days, mut expired, mut held) = (privacy.retention().closed_cases_days, Vec::new(), 0);
-        let now = now_ns();
+        let now = review.now_ns;
         let due: Vec<u64> = compliance
             .case_outlines()
             .filter(|it| {

@@ -98,12 +98,14 @@ pub(crate) struct Review {
     /// When a transfer closed each account, or `None` if that transfer expires.
     closings: HashMap<AccountId, Option<u64>>,
     pub protection: Protection,
+    /// A doubted clock ends no retention period.
+    pub now_ns: u64,
     /// When each account's latest case was closed.
     cases_closed_at: HashMap<u128, u64>,
 }
 
 impl Review {
-    fn new(controls: std::sync::Arc<Controls>, holds: Vec<Transfer>) -> Self {
+    fn new(controls: std::sync::Arc<Controls>, holds: Vec<Transfer>, now_ns: u64) -> Self {
         let mut closings = HashMap::new();
         for hold in holds {
             let sides = [
@@ -124,6 +126,7 @@ impl Review {
             protection: Protection::new(controls.clone()),
             controls,
             closings,
+            now_ns,
             cases_closed_at,
         }
     }
@@ -155,14 +158,17 @@ impl Review {
         let ends = periods
             .into_iter()
             .filter_map(|(start, days)| Some(days_after(start?, days?)));
-        ends.max().filter(|end| *end > now_ns()).map(Obstacle::Retained)
+        ends.max()
+            .filter(|end| *end > self.now_ns)
+            .map(Obstacle::Retained)
     }
 }
 
 impl Service {
     pub(crate) async fn review(&self) -> Result<Review, ReadError> {
         let (controls, holds) = (self.node.controls(), self.node.all_open_holds().await?);
-        node::run_query(move || Ok(Review::new(controls, holds))).await
+        let now_ns = now_ns().min(self.node.clock().trusted_now().0);
+        node::run_query(move || Ok(Review::new(controls, holds, now_ns))).await
     }
 
     pub(crate) async fn accounts(

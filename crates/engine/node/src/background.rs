@@ -1,6 +1,7 @@
 //! Background work off the request path: low-priority index flushes, merges and snapshots, preallocation of
 //! the next journal segment, and monitoring of free disk space.
 
+use crate::clock_doubt::DoubtFile;
 use crate::inbox::StorageArea;
 use crate::indexer::IndexerMessage;
 use crate::journal_loss::LossMonitor;
@@ -155,9 +156,10 @@ impl DiskMonitor {
     ) -> Result<(), NodeError> {
         Priority::Indexing.apply();
         let mut is_journal_lost = || journal.as_mut().is_some_and(|it| it.check(shared));
-        let mut steps = 0;
+        let (mut steps, mut doubt_file) = (0, DoubtFile::read(&self.directory));
         loop {
             clock.confirm_if_synchronized();
+            doubt_file.update(clock);
             // The sequencer sleeps until its next work is due by the clock.
             let steps_now = clock.steps();
             if std::mem::replace(&mut steps, steps_now) != steps_now {

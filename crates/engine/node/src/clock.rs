@@ -154,7 +154,8 @@ impl SystemClock {
     /// first raises the doubt and the newest sets the time.
     pub(crate) fn compare_with_journal(&self, head: TimestampNs, gap_max: Duration) {
         let (mut reading, gap_max_ns) = (self.read(), saturating_nanos(gap_max));
-        let is_first = reading.gap_max_ns.replace(gap_max_ns).is_none();
+        let is_first = reading.gap_max_ns.is_none();
+        reading.gap_max_ns.get_or_insert(gap_max_ns);
         if reading.doubt == Some(Doubt::Gap) {
             reading.time_ns = reading.time_ns.max(head.0);
         } else if is_first
@@ -177,6 +178,16 @@ impl SystemClock {
     #[must_use]
     pub fn is_in_doubt(&self) -> bool {
         self.read().doubt.is_some()
+    }
+
+    /// How far a doubted wall clock is ahead, unless peers check it.
+    pub(crate) fn doubted_lead(&self) -> Option<Duration> {
+        let reading = self.read();
+        reading.doubt.and(reading.gap_max_ns)?;
+        reading
+            .wall_ns
+            .checked_sub(reading.time_ns)
+            .map(Duration::from_nanos)
     }
 
     /// The wall-clock time, or this clock's while that is in doubt.

@@ -58,9 +58,21 @@ impl Node {
         let cause_if = |is_active: bool, cause: &str| is_active.then(|| cause.to_owned());
         let (time, head) = (self.clock().now(), self.written_head().timestamp);
         let (offset, wall) = (self.clock().wall_clock_offset(), SystemClock::wall_clock_now());
-        let jump = || format!("the system clock says {wall}, but the ledger's time is {time}");
+        let jump = || {
+            format!(
+                "the system clock says {:.0}, but the ledger's time is {:.0}",
+                date(wall),
+                date(time)
+            )
+        };
         list.set(&problems::CLOCK_JUMPED, (offset > JUMP_THRESHOLD).then(jump));
-        let future = || format!("the last entry is dated {head}, in the future of the system clock's {wall}");
+        let future = || {
+            format!(
+                "the last entry is dated {:.0}, in the future of the system clock's {:.0}",
+                date(head),
+                date(wall)
+            )
+        };
         list.set(
             &problems::HEAD_IN_FUTURE,
             (head.0 > wall.0 + HEAD_AHEAD_MAX_NS).then(future),
@@ -127,6 +139,10 @@ impl Node {
             false => Err("the key file does not contain this node's current data key".to_owned()),
         }
     }
+}
+
+fn date(time: ledger::TimestampNs) -> jiff::Timestamp {
+    jiff::Timestamp::UNIX_EPOCH + std::time::Duration::from_nanos(time.0)
 }
 
 fn check_disk(directory: &Path) -> Result<(), String> {

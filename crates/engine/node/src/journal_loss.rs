@@ -35,7 +35,10 @@ impl LossMonitor {
         };
         let height = *shared.durable_height.borrow();
         if self.saved_height.replace(height) != Some(height) {
-            let cause = format!("{} no longer holds what this node wrote to it", segment.display());
+            let cause = format!(
+                "{} no longer holds what this node wrote to it, up to block {height}",
+                segment.display()
+            );
             shared.problems.set(&JOURNAL_LOST, Some(cause.clone()));
             if let Some(directory) = self.save().map(|it| it.display()) {
                 tracing::warn!(%directory, %height, "saved a copy of the open segment");

@@ -7,6 +7,7 @@ mod booking_metrics;
 mod checkpoint;
 mod clock;
 mod clock_agreement;
+mod clock_doubt;
 mod cluster;
 mod coalescing;
 mod committer;

@@ -209,6 +209,7 @@ impl Node {
         }
         let clock = options.clock.clone().unwrap_or_default();
         if let Some(gap_max) = options.clock_gap_max {
+            let gap_max = crate::clock_doubt::DoubtFile::read(&options.directory).limit(gap_max);
             clock.compare_with_journal(source.head.timestamp, gap_max);
         }
         let inner = Inner {

@@ -168,9 +168,12 @@ mod tests {
                 Post | ManageAccounts | ManageAccess | Operate | CloseBooks
             );
             assert!(row.changes_state || !is_write, "{name} has a write permission");
-            // Incidents are stored on the monitors, and must be handled while there is no writer.
+            // Incidents are stored on the monitors, and must be handled while there is no writer. Each node has its own clock.
             assert!(
-                row.required_node == Writer || !row.changes_state || name.contains("Incident"),
+                row.required_node == Writer
+                    || !row.changes_state
+                    || name.contains("Incident")
+                    || name == "confirmClock",
                 "{name} changes state"
             );
             // Users need no permission to log in or to change their own credentials.

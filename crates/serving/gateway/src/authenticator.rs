@@ -154,7 +154,7 @@ impl Gateway {
             .key(id)
             .filter(|key| self.authenticator.get().is_valid_secret(&key.verifier, secret))
         {
-            Some(key) => identity_from_key(access, key),
+            Some(key) => identity_from_key(access, key, expiry_time(&self.node, key)),
             None => Ok(Identity::Unknown),
         }
     }
@@ -222,9 +222,22 @@ fn monitor_identity(access: &Access) -> Identity {
     Identity::Monitor(probe.cloned())
 }
 
-fn identity_from_key(access: &Access, key: &Arc<Key>) -> Result<Identity, AuthError> {
+/// The time by which a key's expiry is judged. A doubted clock neither ends nor revives an API key. Sessions follow it, so
+/// that a person can log in to confirm a clock that is right.
+pub(crate) fn expiry_time(node: &node::Node, key: &Key) -> ledger::TimestampNs {
+    match key.session {
+        None => node.clock().trusted_now(),
+        Some(_) => SystemClock::wall_clock_now(),
+    }
+}
+
+fn identity_from_key(
+    access: &Access,
+    key: &Arc<Key>,
+    now: ledger::TimestampNs,
+) -> Result<Identity, AuthError> {
     let owner = access.actor(ActorId(key.actor.into()));
-    let owner = owner.filter(|_| access.is_key_valid(key, SystemClock::wall_clock_now()));
+    let owner = owner.filter(|_| access.is_key_valid(key, now));
     Ok(Identity::User {
         actor: owner.ok_or(AuthError::Unauthenticated(KEY_REVOKED))?.clone(),
         proof: Proof::Key(key.clone()),

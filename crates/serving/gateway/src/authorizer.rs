@@ -276,7 +276,13 @@ impl Authorizer {
             Identity::Monitor(_) => return monitor_permissions(access, action),
             _ => {}
         }
-        let now = SystemClock::wall_clock_now();
+        let now = match &caller.identity {
+            Identity::User {
+                proof: Proof::Key(key),
+                ..
+            } => crate::authenticator::expiry_time(&self.node, key),
+            _ => SystemClock::wall_clock_now(),
+        };
         let user = current_user(access, caller, now)?;
         crate::suspensions::check_credential(&self.node, caller, now)?;
         if let Some(key) = user.key {

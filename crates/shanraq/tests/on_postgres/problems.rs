@@ -1,10 +1,9 @@
 //! Tests that a cluster member names what is wrong with its database.
 
 use crate::on_postgres::members::wait_for_writer;
-use crate::on_postgres::support::{Fixture, Payments as _};
+use crate::on_postgres::support::Fixture;
 use crate::support::problems::assert_views;
 use harness::postgres::StopMode;
-use harness::wait::eventually;
 
 fn alter_writer(fixture: &Fixture, change: &str) {
     let _ = fixture
@@ -35,16 +34,15 @@ fn every_view_names_a_database_that_refuses_writes() {
         ],
     ];
     let (mut fixture, etcd) = (Fixture::start(1), harness::etcd::Servers::start(1));
-    let node = fixture.serve_member_with_long_lease("a", &etcd.endpoints());
-    wait_for_writer(std::slice::from_ref(&node));
-    node.open_accounts();
-    for ([inject, repair], id) in faults.into_iter().zip(1..) {
+    for [inject, repair] in faults {
+        // A writer that loses its database exits, so the fault meets a follower that is about to take over.
+        let mut nodes = Vec::from(["a", "b"].map(|name| fixture.serve_member(name, &etcd.endpoints())));
+        let writer = nodes.remove(wait_for_writer(&nodes));
         inject(&mut fixture);
-        assert_eq!(node.try_pay(id..id + 1), None);
-        assert_views(&node, "NOD-0047", true);
+        drop(writer);
+        assert_views(&nodes[0], "NOD-0047", true);
         repair(&mut fixture);
-        eventually(|| node.try_pay(id..id + 1).is_some());
-        assert_views(&node, "NOD-0047", false);
+        wait_for_writer(&nodes);
+        assert_views(&nodes[0], "NOD-0047", false);
     }
-    assert_eq!(node.credited_total(), "15");
 }

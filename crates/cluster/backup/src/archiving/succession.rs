@@ -25,6 +25,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(2);
 struct Superseded {
     own: LedgerCopy,
     successor: LedgerCopy,
+    /// The successor is a copy of the files, which takes no claim.
+    is_fork: bool,
 }
 
 impl Superseded {
@@ -44,6 +46,20 @@ impl Superseded {
 pub fn reclaim(directory: &Path, store: &Store) -> Result<String> {
     let verdict = Superseded::read(directory)
         .context("--dir: no node in this directory has found itself superseded")?;
+    if verdict.is_fork {
+        let shards = std::fs::read_dir(directory.join("shards"))
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|it| it.path());
+        for shard in shards
+            .chain([directory.to_owned()])
+            .filter(|it| Superseded::read(it).is_some())
+        {
+            FileSystem.remove(&shard.join(VERDICT_FILE))?;
+        }
+        return Ok(verdict.successor.timeline);
+    }
     let last = store
         .last_claim(&verdict.own.ledger)?
         .context("--to: this archive records no successor of the ledger")?;
@@ -106,6 +122,7 @@ pub(super) struct SuccessionTask {
     verdict: Option<Superseded>,
     is_failing: bool,
     has_warned: bool,
+    has_found_fork: bool,
     /// Dropped after the first check.
     first_check: Option<mpsc::Sender<()>>,
 }
@@ -126,6 +143,7 @@ impl SuccessionTask {
             verdict,
             is_failing: false,
             has_warned: false,
+            has_found_fork: false,
             first_check: Some(first_check),
         })?;
         let _ = checked.recv_timeout(START_TIMEOUT);
@@ -135,6 +153,16 @@ impl SuccessionTask {
     fn check(&mut self) -> Result<()> {
         let shared = self.shared.clone();
         let (node, store) = (&shared.node, shared.store()?);
+        if self.verdict.as_ref().is_some_and(|it| it.is_fork) {
+            self.has_found_fork = true;
+            return match node.directory().join(VERDICT_FILE).try_exists()? {
+                true => Ok(()),
+                false => self.record_verdict(None),
+            };
+        }
+        if let Some(fork) = self.find_fork(&store)? {
+            return self.record_verdict(Some(fork));
+        }
         let Some(restore) = node
             .writer_gate()
             .restore_id()
@@ -196,6 +224,34 @@ impl SuccessionTask {
                 timeline,
             },
             successor,
+            is_fork: false,
+        }))
+    }
+
+    /// A restore writes the first block of its timeline itself. If this process wrote it, a copy of its files has continued the
+    /// ledger, which the start would have noticed had it reached the archive.
+    fn find_fork(&self, store: &Store) -> Result<Option<Superseded>> {
+        let (node, uploaded) = (&self.shared.node, lock(&self.shared.last_uploaded).clone());
+        let blocks = node.journal_reader();
+        let may_fork = blocks.as_local().is_some() && !self.has_found_fork && self.verdict.is_none();
+        let Some((own, _)) = uploaded.filter(|(it, _)| may_fork && it.first_height > Height(1)) else {
+            return Ok(None);
+        };
+        if blocks.read(own.first_height)?.epoch != node.written_head().epoch {
+            return Ok(None);
+        }
+        let parent = store.timeline_of(&own.ledger, Height(own.first_height.0 - 1), |height| {
+            anyhow::Ok(blocks.read(height)?.hash)
+        })?;
+        let copy = |it: Timeline| LedgerCopy {
+            ledger: it.ledger,
+            restore: String::new(),
+            timeline: it.name,
+        };
+        Ok(parent.map(|parent| Superseded {
+            own: copy(own),
+            successor: copy(parent),
+            is_fork: true,
         }))
     }
 
@@ -263,6 +319,8 @@ impl BackgroundTask for SuccessionTask {
             tracing::info!(%error, "cannot ask the archive whether this ledger is still the one in use");
         }
         self.is_failing = result.is_err();
-        NextRun::polling(CHECK_INTERVAL, self.is_failing)
+        // An added shard learns its restore just after its start.
+        let is_starting = self.ledger.is_none() && !self.is_failing;
+        NextRun::polling(CHECK_INTERVAL / if is_starting { 50 } else { 1 }, self.is_failing)
     }
 }

@@ -8,15 +8,15 @@ pub const JOURNAL_LOST: ProblemKind = ProblemKind {
     title: "the journal was deleted, replaced or unmounted",
     effect: StopsWrites("journal"),
     grace_s: 0,
-    remedy: "Put the same files back. Otherwise wait for the archive to catch up, stop the node, and run `shanraq backup restore`.",
+    remedy: "Put the same files back. Otherwise keep the node running, and follow docs/runbooks/problems.md. Overwritten blocks that the archive lacks are lost.",
 };
 
 pub const SUPERSEDED: ProblemKind = ProblemKind {
     code: "NOD-0041",
-    title: "a restored ledger has replaced this one",
+    title: "a restored or copied ledger has replaced this one",
     effect: StopsWrites("timeline"),
     grace_s: 0,
-    remedy: "Stop this node, and start the restored ledger. To abandon that one instead, run `shanraq backup reclaim --dir DIRECTORY --to ARCHIVE`.",
+    remedy: "Stop this node, and use the other ledger. To abandon that one instead, run `shanraq backup reclaim --dir DIRECTORY --to ARCHIVE`.",
 };
 
 pub const CLOCK_JUMPED: ProblemKind = ProblemKind {
@@ -137,4 +137,12 @@ pub const TASK_FAILING: ProblemKind = ProblemKind {
     effect: Reported,
     grace_s: 0,
     remedy: "See the node's log, and docs/runbooks/restart.md.",
+};
+
+pub const SHARD_HAS_PROBLEM: ProblemKind = ProblemKind {
+    code: "NOD-0052",
+    title: "an added shard in this process has a problem",
+    effect: Reported,
+    grace_s: 0,
+    remedy: "Look up its code in docs/runbooks/problems.md.",
 };

@@ -50,6 +50,16 @@ fn a_long_gap_needs_a_confirmation_which_a_restore_undoes() {
 
     let list = scene.files.path("discarded.jsonl").display().to_string();
     let restored = scene.serve_restored(&["--after-transfer", "5", "--discarded", &list]);
+    let lines = std::fs::read_to_string(&list).unwrap();
+    std::fs::write(
+        &list,
+        String::from_iter(
+            lines
+                .split_inclusive('\n')
+                .filter(|it| !it.contains("\"expired\"")),
+        ),
+    )
+    .unwrap();
     for _ in 0..2 {
         restored.run_ok(&format!("transfer replay {list}"));
         assert_eq!(restored.credited_total(), "30");
@@ -68,4 +78,33 @@ fn a_gap_within_the_setting_is_followed() {
         assert_eq!(days_off(&scene.node, id), days);
         assert!(!scene.node.has_problem("NOD-0010"));
     }
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_doubted_step_outlasts_a_restart_and_ends_no_key() {
+    let mut scene = Scene::start("");
+    let admin = scene.node.run_ok(&format!(
+        "access init --print --key-file {}",
+        scene.files.path("data/keys").display()
+    ));
+    let admin = scene.node.with_key(&admin.stdout);
+    admin.call(
+        "POST",
+        "/v1/access/actors",
+        &json!({ "name": "app", "kind": "program", "roles": ["administrator"] }),
+    );
+    let ends = (UNIX_EPOCH.elapsed().unwrap() + Duration::from_hours(24))
+        .as_nanos()
+        .to_string();
+    let issued = admin.call("POST", "/v1/access/keys", &json!({ "name": "app", "ends": ends }));
+    scene.set_clock("+0");
+    scene.restart("");
+    scene.set_clock("+20d");
+    eventually(|| scene.files.path("data/clock-in-doubt").exists());
+    scene.restart("");
+    let app = scene.node.with_key(issued["key"].as_str().unwrap());
+    assert_eq!(days_off(&app, 5), 0);
+    scene.set_clock("+0");
+    eventually(|| !scene.files.path("data/clock-in-doubt").exists() && !app.has_problem("NOD-0010"));
 }

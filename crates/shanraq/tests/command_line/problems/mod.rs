@@ -25,7 +25,8 @@ fn serve(files: &ArchiveFixture, directory: &str, config: &str) -> Node {
     Node::start(
         harness::clock::follow(&mut serve, &files.path("clock"))
             .arg("--config")
-            .arg(file),
+            .arg(file)
+            .current_dir(files.path("")),
     )
 }
 

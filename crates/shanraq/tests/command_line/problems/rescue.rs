@@ -65,3 +65,22 @@ fn a_ledger_mounted_read_only_by_root_is_rescued() {
         assert_eq!(scene.files.verified_balance(directory), 25);
     }
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_clean_stop_archives_the_last_blocks_of_every_shard() {
+    let mut scene = Scene::start("");
+    let id = harness::environment::add_shards(&scene.node, 2)[1] + 1;
+    scene
+        .node
+        .run_ok(&format!("account create --id {id} --ledger 1 --code 1"));
+    scene.node.signal("TERM");
+    assert!(harness::deadlines::wait_for_exit(&mut scene.node.child).success());
+    let restored = scene.serve_restored(&[]);
+    assert_eq!(
+        restored
+            .request_when_available("GET", &format!("/v1/accounts/{id}"), &serde_json::Value::Null)
+            .0,
+        200
+    );
+}

@@ -32,3 +32,27 @@ fn the_first_payment_of_a_restored_ledger_supersedes_its_source() {
     assert_eq!(restored.try_pay(8..9), None);
     assert_eq!(scene.node.pay(8..9), ["created"]);
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_directory_whose_copy_has_written_stops_once_it_reaches_the_archive() {
+    let mut scene = Scene::start("");
+    scene.node.kill();
+    harness::binary::run_checked(
+        std::process::Command::new("cp")
+            .args(["-a", "data", "copy"])
+            .current_dir(scene.files.path("")),
+    );
+    let copy = super::serve(&scene.files, "copy", "");
+    copy.pay(5..6);
+    scene.files.wait_for_archive(&copy);
+    scene.take_away("archive");
+    scene.restart("");
+    scene.put_back("archive");
+    eventually(|| scene.files.path("data/superseded").exists());
+    scene.restart("");
+    assert_eq!(scene.node.try_pay(6..7), None);
+    assert_eq!(copy.pay(6..7), ["created"]);
+    scene.reclaim();
+    eventually(|| scene.node.try_pay(7..8).is_some());
+}

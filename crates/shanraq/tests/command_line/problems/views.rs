@@ -27,6 +27,7 @@ const PROBLEMS: &[(&str, u16, Change, Change)] = &[
     ("NOD-0048", 200, fail_uploads, |it| it.put_back("archive")),
     ("NOD-0049", 200, renew_half, |it| it.put_back("key.pem")),
     ("NOD-0050", 200, fail_uploads, |it| it.put_back("archive")),
+    ("NOD-0052", 200, lose_added_journal, |it| it.put_back("data/shards/1/journal")),
     ("KEY-0014", 200, |it| it.take_away("data/keys"), |it| it.put_back("data/keys")),
     ("PRV-0002", 200, forget_key_store, |it| it.restart(KEY_STORE)),
 ];
@@ -58,6 +59,12 @@ fn lose_segment(scene: &mut Scene) {
     eventually(|| first.metadata().unwrap().len() < 8192);
     scene.take_away("archive");
     fs::remove_file(first).unwrap();
+}
+
+fn lose_added_journal(scene: &mut Scene) {
+    scene.restart("");
+    harness::environment::add_shards(&scene.node, 2);
+    scene.take_away("data/shards/1/journal");
 }
 
 fn fail_uploads(scene: &mut Scene) {

@@ -1071,6 +1071,18 @@ groups:
           summary: The incident service on {{ $labels.host }} cannot write its {{ $labels.what }}.
           runbook_url: docs/runbooks/incidents.md
           cause_url: https://192.0.2.1:7482/alerts/IncidentServiceFails?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
+      - alert: NodeHasProblem
+        expr: |-
+          (shanraq_problem > 0)
+          or max without (alertname, alertstate, severity) (ALERTS{alertname="NodeHasProblem", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
+        for: 5m
+        keep_firing_for: 20s
+        labels:
+          severity: ticket
+        annotations:
+          summary: The node on {{ $labels.host }} has the problem {{ $labels.code }}. Its status names the cause and the remedy.
+          runbook_url: docs/runbooks/problems.md
+          cause_url: https://192.0.2.1:7482/alerts/NodeHasProblem?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: BackgroundTaskStuck
         expr: |-
           (shanraq_task_stuck > 0)

@@ -171,7 +171,13 @@ impl NodeProcess {
 
     /// Fails if the node logged an error or a panic.
     pub fn ensure_no_logged_errors(&self) -> Result<()> {
-        let errors = self.logged_errors();
+        self.ensure_no_logged_errors_except(&[])
+    }
+
+    /// Accepts the errors with these codes, which the test has caused.
+    pub fn ensure_no_logged_errors_except(&self, codes: &[&str]) -> Result<()> {
+        let mut errors = self.logged_errors();
+        errors.retain(|line| !codes.iter().any(|code| line.contains(code)));
         ensure!(errors.is_empty(), "the node logged:\n{}", errors.join("\n"));
         Ok(())
     }

@@ -48,6 +48,16 @@ impl Fixture {
         String::from_utf8(self.etcd.get(PASS_RECORD_KEY).unwrap().value).unwrap()
     }
 
+    /// No attempt may pass. On a busy machine, one can time out before it has asked the servers.
+    fn assert_waits_for(&self, candidate: &str, server: &str) {
+        harness::wait::wait_until(&format!("{candidate} waits for {server}"), || {
+            match self.run_fence(candidate, 5).unwrap_err() {
+                SentinelError::TimedOut { reason, .. } => reason.contains(server),
+                error => panic!("{error}"),
+            }
+        });
+    }
+
     fn run_fence(&self, candidate: &str, give_up_s: u32) -> Result<FenceReport, SentinelError> {
         let all_servers = std::iter::once(&self.servers.primary).chain(&self.servers.standbys);
         let server = |server: &Server| FenceServer {
@@ -101,10 +111,7 @@ fn a_candidate_that_passed_under_this_electorate_counts_as_a_former_primary() {
     fixture.servers.primary.follow(pg3);
     fixture.servers.primary.start();
     fixture.elect("pg3");
-    let error = fixture.run_fence("pg3", 5).unwrap_err();
-    let is_waiting_for_pg2 =
-        matches!(&error, SentinelError::TimedOut { reason: why, .. } if why.contains("pg2"));
-    assert!(is_waiting_for_pg2, "{error}");
+    fixture.assert_waits_for("pg3", "pg2");
 
     fixture.etcd.remove(PASS_RECORD_KEY);
     fixture
@@ -144,11 +151,8 @@ fn without_votes_the_promotion_waits_until_all_standbys_follow() {
     fixture.etcd.put("/service/c/config", strict);
     pg4.freeze();
     fixture.elect("pg2");
-    let error = fixture.run_fence("pg2", 5).unwrap_err();
-    assert!(
-        timed_out(&error) && error.to_string().contains("pg4"),
-        "pg4 may have the only copy: {error}"
-    );
+    // pg4 may have the only copy.
+    fixture.assert_waits_for("pg2", "pg4");
     fixture.servers.standbys[2].thaw();
 
     let non_strict = r#"{"synchronous_mode":"quorum"}"#;

@@ -72,7 +72,7 @@ pub struct Service {
     probe_ledger: LedgerId,
     screener: Mutex<Option<Arc<Screener>>>,
     /// For an import that is about to be journaled.
-    prepared_tables: std::sync::Mutex<Option<screener::Tables>>,
+    prepared_tables: std::sync::Mutex<Option<Arc<screener::Tables>>>,
     lanes: screener::Lanes,
     is_monitor_live: AtomicBool,
     books: Mutex<books::Books>,
@@ -215,4 +215,14 @@ fn oldest_first() -> history::Filter {
 /// Whether a row of history posted money, as opposed to reserving or releasing it.
 fn posts_money(row: &ledger::Row) -> bool {
     row.kind == ledger::RowKind::Applied && records::is_refundable(&row.transfer)
+}
+
+/// A service on a new ledger, without its background tasks.
+#[cfg(test)]
+fn test_service(directory: &tempfile::TempDir) -> Service {
+    let options = node::NodeOptions {
+        disk_reserve_bytes: 0,
+        ..node::NodeOptions::new(directory.path())
+    };
+    Service::new(Node::open(&options, |_, _| {}).unwrap(), LedgerId(0))
 }

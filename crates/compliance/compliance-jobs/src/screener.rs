@@ -14,7 +14,7 @@ pub(crate) use loading::Tables;
 pub(crate) use scope::compact;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use controls::compliance::{ListSummary, Target};
+use controls::compliance::{ListSummary, StoredList, Target};
 use ledger::{EncryptedMetadata, Transfer};
 use payment_view::StatedPayment;
 use screening::{Hit, List, Searcher, TextKind};
@@ -27,13 +27,14 @@ pub struct Screener {
     revision: u64,
     /// The searcher has seen no text from before this revision of the privacy state.
     privacy_revision: u64,
-    tables: Tables,
+    tables: Arc<Tables>,
     searcher: Searcher,
     extra_fields: BTreeSet<String>,
     salt: String,
     country_rules: countries::CountryRules,
     dismisses_by_birth_date: bool,
-    lists: Vec<ListSummary>,
+    /// In the order of the index's lists.
+    lists: Vec<StoredList>,
 }
 
 /// A payment or an account whose metadata may hold names.

@@ -43,7 +43,10 @@ pub struct SystemClock {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Doubt {
-    Gap,
+    /// `step_ns` is the part of the gap that an earlier process saw as a step. The rest may really have passed.
+    Gap {
+        step_ns: u64,
+    },
     Step,
 }
 
@@ -82,7 +85,7 @@ impl ClockReading {
         let offset_ns = self.time_ns.abs_diff(wall_ns);
         match self.doubt {
             // A start with this clock would have adopted it.
-            Some(Doubt::Gap) if Some(offset_ns) <= self.gap_max_ns => self.follow_wall_clock(),
+            Some(Doubt::Gap { .. }) if Some(offset_ns) <= self.gap_max_ns => self.follow_wall_clock(),
             Some(Doubt::Step) if u128::from(offset_ns) <= STEP_MAX_NS => self.doubt = None,
             _ => {}
         }
@@ -93,6 +96,14 @@ impl ClockReading {
         self.time_ns = self.wall_ns;
         self.doubt = None;
         self.steps += 1;
+    }
+
+    fn latest_possible_ns(&self) -> u64 {
+        match self.doubt {
+            None => self.wall_ns,
+            Some(Doubt::Step) => self.time_ns,
+            Some(Doubt::Gap { step_ns }) => self.time_ns.max(self.wall_ns.saturating_sub(step_ns)),
+        }
     }
 
     fn offset(&self) -> Duration {
@@ -134,7 +145,7 @@ impl SystemClock {
     #[must_use]
     pub fn after(head: TimestampNs) -> Self {
         let clock = Self::default();
-        clock.compare_with_journal(head, CLOCK_GAP_MAX);
+        clock.compare_with_journal(head, CLOCK_GAP_MAX, Duration::ZERO);
         clock
     }
 
@@ -152,11 +163,11 @@ impl SystemClock {
 
     /// Continues from the journal's head if the wall clock is further than `gap_max` from it. Of several journals, the
     /// first raises the doubt and the newest sets the time.
-    pub(crate) fn compare_with_journal(&self, head: TimestampNs, gap_max: Duration) {
+    pub(crate) fn compare_with_journal(&self, head: TimestampNs, gap_max: Duration, known_step: Duration) {
         let (mut reading, gap_max_ns) = (self.read(), saturating_nanos(gap_max));
         let is_first = reading.gap_max_ns.is_none();
         reading.gap_max_ns.get_or_insert(gap_max_ns);
-        if reading.doubt == Some(Doubt::Gap) {
+        if matches!(reading.doubt, Some(Doubt::Gap { .. })) {
             reading.time_ns = reading.time_ns.max(head.0);
         } else if is_first
             && head.0 > 0
@@ -164,7 +175,9 @@ impl SystemClock {
             && !reading.is_synchronized()
         {
             reading.time_ns = head.0;
-            reading.doubt = Some(Doubt::Gap);
+            reading.doubt = Some(Doubt::Gap {
+                step_ns: saturating_nanos(known_step),
+            });
         }
     }
 
@@ -180,14 +193,17 @@ impl SystemClock {
         self.read().doubt.is_some()
     }
 
-    /// How far a doubted wall clock is ahead, unless peers check it.
+    /// How far a step has put the wall clock ahead, unless peers check it.
     pub(crate) fn doubted_lead(&self) -> Option<Duration> {
         let reading = self.read();
-        reading.doubt.and(reading.gap_max_ns)?;
-        reading
-            .wall_ns
-            .checked_sub(reading.time_ns)
-            .map(Duration::from_nanos)
+        let lead_ns = reading.wall_ns.saturating_sub(reading.latest_possible_ns());
+        (lead_ns > 0 && reading.gap_max_ns.is_some()).then(|| Duration::from_nanos(lead_ns))
+    }
+
+    /// The time by which a credential's expiry is judged. It ignores a doubted step, but counts a gap that may be real.
+    #[must_use]
+    pub fn latest_possible_now(&self) -> TimestampNs {
+        TimestampNs(self.read().latest_possible_ns())
     }
 
     /// The wall-clock time, or this clock's while that is in doubt.

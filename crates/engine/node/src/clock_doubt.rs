@@ -21,6 +21,10 @@ impl DoubtFile {
         Self { path, ahead_s }
     }
 
+    pub fn step(&self) -> Duration {
+        Duration::from_secs(self.ahead_s.unwrap_or(0))
+    }
+
     /// The longest gap that a start may follow, which excludes a clock that is still as far ahead.
     pub fn limit(&self, gap_max: Duration) -> Duration {
         self.ahead_s.map_or(gap_max, |it| {

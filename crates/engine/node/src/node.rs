@@ -209,8 +209,8 @@ impl Node {
         }
         let clock = options.clock.clone().unwrap_or_default();
         if let Some(gap_max) = options.clock_gap_max {
-            let gap_max = crate::clock_doubt::DoubtFile::read(&options.directory).limit(gap_max);
-            clock.compare_with_journal(source.head.timestamp, gap_max);
+            let doubt = crate::clock_doubt::DoubtFile::read(&options.directory);
+            clock.compare_with_journal(source.head.timestamp, doubt.limit(gap_max), doubt.step());
         }
         let inner = Inner {
             shared: shared.clone(),

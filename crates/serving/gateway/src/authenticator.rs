@@ -222,11 +222,11 @@ fn monitor_identity(access: &Access) -> Identity {
     Identity::Monitor(probe.cloned())
 }
 
-/// The time by which a key's expiry is judged. A doubted clock neither ends nor revives an API key. Sessions follow it, so
+/// The time by which a key's expiry is judged. A doubted step neither ends nor revives an API key. Sessions follow it, so
 /// that a person can log in to confirm a clock that is right.
 pub(crate) fn expiry_time(node: &node::Node, key: &Key) -> ledger::TimestampNs {
     match key.session {
-        None => node.clock().trusted_now(),
+        None => node.clock().latest_possible_now(),
         Some(_) => SystemClock::wall_clock_now(),
     }
 }

@@ -37,6 +37,8 @@ const CLIENTS: u64 = 8;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 /// The number of responses that proves that writes are working.
 const PROGRESS_RESPONSES: u64 = 2_000;
+/// Storage is full, the data directory is not writable, and the node is behind.
+const FULL_DISK_PROBLEMS: [&str; 3] = ["NOD-0013", "NOD-0043", "NOD-0046"];
 /// An id that no client uses.
 const PROBE_ID: u128 = 7;
 
@@ -329,7 +331,7 @@ impl FullDiskTest {
         let violations = find_violations(&calls, &observed);
         self.node.stop()?;
         let verify_output = self.node.verify_copy()?;
-        self.node.ensure_no_logged_errors()?;
+        self.node.ensure_no_logged_errors_except(&FULL_DISK_PROBLEMS)?;
         let rejected = calls
             .iter()
             .filter(|call| call.outcome == CallOutcome::NotDone)

@@ -11,17 +11,20 @@ use std::fs;
 use std::time::{Duration, UNIX_EPOCH};
 
 impl Bank {
-    /// Starts with a clock that is far off, and then steps it as far in the other direction.
+    /// Starts with a clock that is far off, and then steps it as far in the other direction. Confirms it if it ends up behind.
     pub fn step_clock(&mut self) {
         let (file, is_ahead) = (self.environment.path("clock"), self.random.random::<bool>());
         let offset = |is_ahead| if is_ahead { "+400d" } else { "-400d" };
         set_offset(&file, offset(is_ahead));
         self.environment.kill_and_restart();
-        for is_ahead in [is_ahead, !is_ahead] {
+        for (is_ahead, is_confirmed) in [(is_ahead, false), (!is_ahead, is_ahead)] {
             set_offset(&file, offset(is_ahead));
             eventually(|| {
                 self.admin.has_problem("NOD-0010") && self.admin.has_problem("NOD-0042") != is_ahead
             });
+            if is_confirmed {
+                self.admin.call("POST", "/cluster/confirm-clock", &json!({}));
+            }
             self.pay();
             let payment = self.own_payment(1);
             self.book(payment);

@@ -22,3 +22,25 @@ impl Service {
         Some(lag.checked_sub(TOLERATED_LAG)?.min(DELAY_MAX))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn only_bulk_writers_wait_and_only_for_a_live_monitor_that_lags() {
+        let directory = tempfile::tempdir().unwrap();
+        let service = crate::test_service(&directory);
+        service.is_monitor_live.store(true, Relaxed);
+        service.metrics.monitored_until_ns.store(u64::MAX, Relaxed);
+        assert_eq!(service.delay_for_monitoring(100), None);
+        service.metrics.monitored_until_ns.store(1, Relaxed);
+        assert_eq!(service.delay_for_monitoring(100), Some(DELAY_MAX));
+        assert_eq!(service.delay_for_monitoring(1), None);
+        for (rules, starts_replay) in [("{}", true), ("damaged", false)] {
+            service.is_monitor_live.store(true, Relaxed);
+            assert_eq!(service.start_monitor(rules).await.is_ok(), starts_replay);
+            assert_eq!(service.delay_for_monitoring(100), None);
+        }
+    }
+}

@@ -4,38 +4,40 @@ use super::{Screener, countries};
 use crate::list_changes::{decode, in_force};
 use crate::{ComplianceError, Service, compute, names};
 use boxed_async::boxed;
-use controls::compliance::{ListSummary, Screening};
+use controls::compliance::{ListSummary, Screening, StoredList};
 use screening::{Index, List, Lookup, Searcher};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// Half of this holds three to six million clean texts.
 const CACHE_BYTES: usize = 256 << 20;
 
 /// What depends on the lists alone, and takes about a second to build.
-#[derive(Clone)]
 pub(crate) struct Tables {
     index: Arc<Index>,
     lookup: Arc<Lookup>,
 }
 
 impl Tables {
-    /// Builds the tables, unless one of the `known` ones has the same lists.
-    async fn of(lists: Vec<Arc<List>>, known: Vec<Self>) -> Result<Self, ComplianceError> {
-        let tables = compute(move || {
-            known
-                .into_iter()
-                .find(|it| it.index.lists() == lists)
-                .unwrap_or_else(|| {
-                    let index = Arc::new(Index::new(lists));
-                    Self {
-                        lookup: Arc::new(Lookup::new(&index)),
-                        index,
-                    }
-                })
-        });
-        Ok(tables.await?)
+    /// Builds the tables, unless a shard of this process has them already.
+    fn of(lists: Vec<Arc<List>>) -> Arc<Self> {
+        static IN_USE: Mutex<Vec<Weak<Tables>>> = Mutex::new(Vec::new());
+        let in_use = || IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+        in_use().retain(|it| it.strong_count() > 0);
+        let known: Vec<_> = in_use().iter().filter_map(Weak::upgrade).collect();
+        known
+            .into_iter()
+            .find(|it| it.index.lists() == lists)
+            .unwrap_or_else(|| {
+                let index = Arc::new(Index::new(lists));
+                let tables = Arc::new(Self {
+                    lookup: Arc::new(Lookup::new(&index)),
+                    index,
+                });
+                in_use().push(Arc::downgrade(&tables));
+                tables
+            })
     }
 }
 
@@ -72,7 +74,7 @@ impl Service {
         self.metrics.cannot_screen.load(Ordering::Relaxed)
     }
 
-    fn prepared_tables(&self) -> MutexGuard<'_, Option<Tables>> {
+    fn prepared_tables(&self) -> MutexGuard<'_, Option<Arc<Tables>>> {
         self.prepared_tables
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -93,7 +95,7 @@ impl Service {
             summary.source.clone(),
             Arc::new(in_force(decode(encoded.to_vec()).await?, summary)),
         );
-        let tables = Tables::of(lists.into_values().collect(), Vec::new()).await?;
+        let tables = compute(move || Tables::of(lists.into_values().collect())).await?;
         *self.prepared_tables() = Some(tables);
         Ok(())
     }
@@ -102,22 +104,32 @@ impl Service {
         &self,
         screening: &Screening,
         previous: Option<&Screener>,
-    ) -> Result<Option<Tables>, ComplianceError> {
+    ) -> Result<Option<Arc<Tables>>, ComplianceError> {
         if !screening.is_on() {
             return Ok(None);
         }
         let mut lists = Vec::new();
         for stored in screening.lists.values() {
-            lists.push(Arc::new(self.list_in_force(stored).await?));
+            lists.push(match previous.and_then(|it| it.decoded(stored)) {
+                Some(unchanged) => unchanged.clone(),
+                None => Arc::new(self.list_in_force(stored).await?),
+            });
         }
-        let mut known = Vec::from_iter(self.prepared_tables().take());
-        known.extend(previous.map(|it| it.tables.clone()));
-        Tables::of(lists, known).await.map(Some)
+        let tables = compute(move || Tables::of(lists)).await?;
+        self.prepared_tables().take();
+        Ok(Some(tables))
     }
 }
 
 impl Screener {
-    fn new(screening: &Screening, privacy_revision: u64, tables: Tables) -> Self {
+    fn decoded(&self, stored: &StoredList) -> Option<&Arc<List>> {
+        self.tables
+            .index
+            .lists()
+            .get(self.lists.iter().position(|it| it == stored)?)
+    }
+
+    fn new(screening: &Screening, privacy_revision: u64, tables: Arc<Tables>) -> Self {
         let settings = &screening.settings;
         let threshold = settings
             .threshold_percent
@@ -143,11 +155,11 @@ impl Screener {
             salt: screening.salt.clone(),
             country_rules: countries::CountryRules::new(&settings.countries),
             dismisses_by_birth_date: settings.dismisses_by_birth_date,
-            lists: screening
-                .lists
-                .values()
-                .map(|list| list.summary.clone())
-                .collect(),
+            lists: screening.lists.values().cloned().collect(),
         }
     }
 }
+
+#[cfg(test)]
+#[path = "loading_tests.rs"]
+mod tests;

@@ -399,7 +399,7 @@ impl Run<'_> {
             field: suspect.field,
             metadata: String::from_utf8_lossy(at.json).into_owned(),
             hits: suspect.hits,
-            lists: self.screener.lists.clone(),
+            lists: self.screener.lists.iter().map(|it| it.summary.clone()).collect(),
         };
         let evidence = serde_json::to_vec(&evidence).expect("strings and numbers serialize to JSON");
         let accounts = [at.observation.accounts.first(), at.observation.accounts.last()];

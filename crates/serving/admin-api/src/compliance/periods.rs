@@ -19,7 +19,6 @@ use auth::{Permission, action};
 use compliance::{ClosedLedger, ClosedLine};
 use controls::compliance::{ComplianceRefusal, ComplianceSetting, Period};
 use jiff::civil::Date;
-use node::SystemClock;
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
@@ -122,7 +121,7 @@ fn parse_cutoff(body: &ClosePeriod, state: &ApiState) -> Result<u64, ApiError> {
     let through = body.through.trim();
     if through == "now" {
         // The writer's clock may be slightly behind this reading.
-        let recently = SystemClock::wall_clock_now().0 - 1_000_000_000;
+        let recently = state.gateway.clock().trusted_now().0 - 1_000_000_000;
         return Ok(recently.max(state.gateway.ledger_time().0 + 1));
     }
     // A year alone would be read as nanoseconds since 1970.

@@ -13,7 +13,7 @@ use ledger::{
     EVENTS_PER_REQUEST_MAX, LedgerId, RowKind, TimestampNs, TransactionHead, Transfer, TransferFlags,
     TransferId,
 };
-use node::{ReadError, SystemClock, TransferRecord};
+use node::{ReadError, TransferRecord};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -43,7 +43,7 @@ impl Gateway {
         let zone = self.time_zone()?.zone;
         let first_second =
             |day: Date| u32::try_from(day.to_zoned(zone.clone()).ok()?.timestamp().as_second()).ok();
-        let now = SystemClock::wall_clock_now().0;
+        let now = self.node.clock().trusted_now().0;
         let has_begun = first_second(date).is_some_and(|second| u64::from(second) * SECOND_NS <= now);
         let next_day = date.tomorrow().ok().and_then(first_second).filter(|_| has_begun);
         let last_second = next_day.ok_or_else(|| invalid("must be a day from 1970 until today"))? - 1;

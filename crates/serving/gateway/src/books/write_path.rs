@@ -16,6 +16,9 @@ use ledger::{ACCEPTANCE_ORDER_SINCE, SCHEDULED_SINCE, TransferFlags};
 use node::{Preconditions, SubmitError};
 use std::time::Instant;
 
+/// A block costs more CPU time than a request of this size does.
+const SMALL_CALL_TRANSFERS_MAX: usize = 16;
+
 /// A write on its way through the stages.
 struct Admission<'a> {
     gateway: &'a Gateway,
@@ -44,6 +47,8 @@ impl Gateway {
         }
         // Calls to other shards can overtake each other, so a stream has only one in flight.
         let must_wait = earlier_requests_done.is_some() && !self.node.owns_all(write.ids());
+        let is_small_call =
+            earlier_requests_done.is_none() && write.transfers().len() <= SMALL_CALL_TRANSFERS_MAX;
         let mut admission = Admission::new(self, request, write, options);
         loop {
             let denial = admission.authorize().await?;
@@ -62,6 +67,10 @@ impl Gateway {
             admission.validate().await?;
             admission.screen().await?;
             admission.hold_for_review().await?;
+            if is_small_call {
+                // This thread first prepares the other requests that are ready, so that they share a block and its disk flush.
+                tokio::task::yield_now().await;
+            }
             if let Some(pending) = admission.enqueue(must_wait).await? {
                 return Ok(pending);
             }

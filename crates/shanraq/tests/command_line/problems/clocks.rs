@@ -82,7 +82,7 @@ fn a_gap_within_the_setting_is_followed() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
-fn a_doubted_step_outlasts_a_restart_and_ends_no_key() {
+fn a_doubted_step_outlasts_a_restart_and_only_a_gap_ends_a_key() {
     let mut scene = Scene::start("");
     let admin = scene.node.run_ok(&format!(
         "access init --print --key-file {}",
@@ -107,4 +107,11 @@ fn a_doubted_step_outlasts_a_restart_and_ends_no_key() {
     assert_eq!(days_off(&app, 5), 0);
     scene.set_clock("+0");
     eventually(|| !scene.files.path("data/clock-in-doubt").exists() && !app.has_problem("NOD-0010"));
+    scene.node.kill();
+    scene.set_clock("+40d");
+    for _ in 0..2 {
+        scene.restart("");
+        let app = scene.node.with_key(issued["key"].as_str().unwrap());
+        assert_eq!(app.send("GET", "/v1/accounts/1", "", "").unwrap().0, 401);
+    }
 }

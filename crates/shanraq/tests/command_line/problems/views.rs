@@ -8,6 +8,7 @@ use harness::wait::eventually;
 use std::fs;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _};
 
+const FULL_DISK: &str = "[node]\ndisk_reserve_bytes = 1000000000000000\n";
 const KEY_STORE: &str = "[privacy]\nkey_store = 'key-store'\n";
 const TLS: &str = "[tls]\nca_file = 'authorities.pem'\ncertificate = 'certificate.pem'\nkey = 'key.pem'\n";
 
@@ -17,13 +18,14 @@ type Change = fn(&mut Scene);
 #[rustfmt::skip]
 const PROBLEMS: &[(&str, u16, Change, Change)] = &[
     ("NOD-0010", 200, |it| step_clock(it, "+400d"), |it| it.set_clock("+0")),
-    ("NOD-0013", 503, |it| it.restart("[node]\ndisk_reserve_bytes = 1000000000000000\n"), |it| it.restart("")),
+    ("NOD-0013", 503, |it| it.restart(FULL_DISK), |it| it.restart("")),
     ("NOD-0040", 503, |it| it.take_away("data/journal"), |it| it.put_back("data/journal")),
     ("NOD-0041", 503, supersede, |it| it.reclaim()),
     ("NOD-0042", 200, |it| step_clock(it, "-1h"), |it| it.set_clock("+0")),
     ("NOD-0043", 200, block_probe, |it| fs::remove_dir(it.files.path("data/health-probe")).unwrap()),
     ("NOD-0044", 200, flip_open_segment, flip_open_segment),
     ("NOD-0045", 200, lose_segment, |it| it.put_back("archive")),
+    ("NOD-0046", 503, |it| it.restart(FULL_DISK), |it| it.restart("")),
     ("NOD-0048", 200, fail_uploads, |it| it.put_back("archive")),
     ("NOD-0049", 200, renew_half, |it| it.put_back("key.pem")),
     ("NOD-0050", 200, fail_uploads, |it| it.put_back("archive")),

@@ -1,0 +1,63 @@
+//! Tests what a screener keeps when the lists or the privacy state change.
+
+use super::*;
+use crate::{summarize_list, test_service};
+use controls::compliance::ComplianceAction;
+use controls::privacy::PrivacyAction;
+use screening::TextKind;
+
+fn list_of(name: &str) -> (ListSummary, Vec<u8>) {
+    let list = screening::read_list(&[format!("name\n{name}\n").as_bytes()]).unwrap();
+    (summarize_list(&list, &list.encode()), list.encode())
+}
+
+async fn current(service: &Service) -> Arc<Screener> {
+    service.screener().await.unwrap().unwrap()
+}
+
+async fn import(service: &Service, name: &str) -> Arc<Screener> {
+    let (list, encoded) = list_of(name);
+    let action = ComplianceAction::ImportList {
+        list,
+        salt: "0".repeat(32),
+        is_forced: true,
+    };
+    service.submit(action, encoded).await.unwrap();
+    current(service).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_forgets_clean_texts_and_all_shards_use_its_prepared_index() {
+    const NAME: &str = "Zorvan Quellmar";
+    let hits = |it: &Screener| it.search_as(TextKind::Name, NAME, &|| false).unwrap().len();
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let shards = directories.each_ref().map(test_service);
+    let before = import(&shards[0], "Ilbert Norvia").await;
+    let (summary, encoded) = list_of(NAME);
+    shards[0].prepare_import(&summary, &encoded).await.unwrap();
+    let prepared = Arc::downgrade(shards[0].prepared_tables().as_ref().unwrap());
+    assert!(Arc::ptr_eq(&before, &current(&shards[0]).await));
+    assert_eq!(hits(&before), 0);
+    for shard in &shards {
+        let after = import(shard, NAME).await;
+        assert_eq!(Arc::as_ptr(&after.tables), prepared.as_ptr());
+        assert_eq!(hits(&after), 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_change_of_the_privacy_state_replaces_the_caches_but_not_the_index() {
+    let directory = tempfile::tempdir().unwrap();
+    let service = test_service(&directory);
+    let before = import(&service, "Ilbert Norvia").await;
+    let command = controls::Command::new(0, controls::Action::Privacy(PrivacyAction::LiftCaps));
+    let request = node::Request {
+        actor: ledger::ActorId(0),
+        body: node::RequestBody::Controls(Box::new(command)),
+        deadline: None,
+    };
+    service.node.submit_and_wait(request).await.unwrap();
+    let after = current(&service).await;
+    assert!(!Arc::ptr_eq(&before, &after));
+    assert!(Arc::ptr_eq(&before.tables, &after.tables));
+}

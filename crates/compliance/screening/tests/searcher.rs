@@ -121,6 +121,30 @@ fn a_searcher_agrees_with_the_reference_with_empty_warm_and_tiny_caches() {
     }
 }
 
+/// A bound that is slightly too low loses only the hits just above the threshold.
+#[test]
+fn no_hit_is_pruned_at_the_highest_threshold_that_it_reaches() {
+    let (index, lookup, texts) = sample();
+    let searchers = Vec::from_iter((71..=100_u8).map(|percent| {
+        let threshold = f32::from(percent) / 100.0;
+        (
+            threshold,
+            Searcher::new(index.clone(), lookup.clone(), threshold, [7; 16], 0),
+        )
+    }));
+    for text in texts.iter().filter(|it| it.len() < 100) {
+        for hit in lookup.search(&index, TextKind::Name, text, 0.71) {
+            let (threshold, searcher) = searchers.iter().rfind(|it| it.0 <= hit.score).unwrap();
+            let expected = lookup.search(&index, TextKind::Name, text, *threshold);
+            assert_eq!(
+                searcher.search(TextKind::Name, text, &|| false).unwrap(),
+                expected,
+                "{threshold}: {text}"
+            );
+        }
+    }
+}
+
 #[test]
 fn a_cancelled_search_is_not_remembered_as_clean() {
     let index = Arc::new(Index::new([Arc::new(

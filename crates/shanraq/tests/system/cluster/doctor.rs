@@ -1,4 +1,4 @@
-//! `shanraq doctor` and the version warnings, on a healthy local cluster.
+//! `shanraq doctor` and the version warnings, on a local cluster.
 
 use super::Cluster;
 use crate::support::doctor::Report;
@@ -27,6 +27,7 @@ pub(super) fn assert_diagnosis(cluster: &Cluster) {
     }
     // No Debian release has a Prometheus that is still supported.
     assert!(report.subjects("versions", "fail").contains(&"h1/prometheus"));
+    assert_problem_is_named(cluster);
     wait_with_backoff("the status warns, and still succeeds", || {
         let local = cluster.run("status", &[]);
         let remote = cluster.remote_status();
@@ -34,4 +35,19 @@ pub(super) fn assert_diagnosis(cluster: &Cluster) {
             && remote["warnings"].to_string().contains("h1/prometheus");
         (warns && local.status.success() && remote["healthy"] == true).then_some(())
     });
+}
+
+/// Makes one node's disk probe fail until both forms of `cluster status` have named that.
+fn assert_problem_is_named(cluster: &Cluster) {
+    let probe = cluster.path().join("h2/data/node/health-probe");
+    harness::wait::eventually(|| std::fs::create_dir(&probe).is_ok());
+    wait_with_backoff("the status fails with the node's problem", || {
+        let local = cluster.run("status", &[]);
+        let is_named = String::from_utf8_lossy(&local.stdout).contains("NOD-0043")
+            && cluster.remote_status()["problems"]
+                .to_string()
+                .contains("NOD-0043");
+        (is_named && local.status.code() == Some(2)).then_some(())
+    });
+    std::fs::remove_dir(probe).unwrap();
 }

@@ -312,6 +312,10 @@ pub fn run(args: &BenchArgs) -> Result<bool> {
         "{} needs --workload real-payments",
         own_flags.trim()
     );
+    ensure!(
+        !is_real || args.tls != TlsMode::Turns && args.limits != Some(LimitMode::Turns) && args.has_privacy(),
+        "real-payments has every control on; omit --tls, --limits and --privacy"
+    );
     args.all_controls |= is_real;
     for (flag, value) in payments::options(&args) {
         ensure!(

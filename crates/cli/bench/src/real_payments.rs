@@ -95,7 +95,10 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     let updater = bench.server.endpoint().admin_client()?;
     let update = (options.variant == Some(Variant::ListUpdate)).then(|| {
         tokio::task::spawn_blocking(move || {
-            updater.post_file("/v1/screening/lists?name=update", sanctions_list(10).as_bytes())
+            updater.post_file(
+                "/v1/screening/lists?name=benchmark-update",
+                sanctions_list(10).as_bytes(),
+            )
         })
     });
     let mut outcome = match options.variant {
@@ -180,15 +183,17 @@ fn enable_controls(
     customers: u64,
     payments: u64,
 ) -> Result<()> {
-    if options.variant == Some(Variant::Remittance) {
-        admin.put("/v1/screening", &json!({ "fields": ["remittance"] }))?;
-    }
+    let fields = Vec::from_iter((options.variant == Some(Variant::Remittance)).then_some("remittance"));
+    admin.put("/v1/screening", &json!({ "fields": fields }))?;
     for path in &options.lists {
         let imported = read_list(path).and_then(|it| admin.post_file("/v1/screening/lists", &it));
         imported.with_context(|| format!("--list {}", path.display()))?;
     }
     if let Some(names) = options.list_names.or(options.lists.is_empty().then_some(35_000)) {
-        admin.post_file("/v1/screening/lists", sanctions_list(names).as_bytes())?;
+        admin.post_file(
+            "/v1/screening/lists?name=benchmark",
+            sanctions_list(names).as_bytes(),
+        )?;
     }
     crate::control_overhead::wait_for_rescreen(admin)?;
     let rules = json!({

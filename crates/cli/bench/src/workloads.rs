@@ -241,7 +241,9 @@ pub fn command_to_repeat(args: &BenchArgs) -> String {
     if args.named_payments && !args.all_controls {
         command += " --named-payments";
     }
-    if args.all_controls {
+    if let Some(address) = &args.address {
+        command += &format!(" --address {address}");
+    } else if args.all_controls {
         command += " --all-controls";
     } else if args.tls != TlsMode::Off {
         let mode = args.tls.to_possible_value().expect("no mode is hidden");

@@ -27,7 +27,7 @@ pub use monitoring::BookedText;
 pub use names::names_somebody_new;
 pub use periods::{ClosedLedger, ClosedLine};
 pub use rescreen::FINDINGS_PER_COMMAND;
-pub use screener::{Evidence, Screener, Subject, SubjectText, summarize_list};
+pub use screener::{Evidence, ListUpdate, PreparedUpdate, Screener, Subject, SubjectText, summarize_list};
 
 use controls::Action;
 use controls::compliance::{ComplianceAction, ComplianceCase};
@@ -71,8 +71,8 @@ pub struct Service {
     /// The ledger of the synthetic probe, whose transfers are not monitored.
     probe_ledger: LedgerId,
     screener: Mutex<Option<Arc<Screener>>>,
-    /// For an import that is about to be journaled.
-    prepared_tables: std::sync::Mutex<Option<Arc<screener::Tables>>>,
+    /// Those of the latest change of the lists that arrived through this node.
+    prepared_tables: Arc<Mutex<Option<Arc<screener::Tables>>>>,
     lanes: screener::Lanes,
     is_monitor_live: AtomicBool,
     books: Mutex<books::Books>,
@@ -89,7 +89,7 @@ impl Service {
             node,
             probe_ledger,
             screener: Mutex::default(),
-            prepared_tables: std::sync::Mutex::default(),
+            prepared_tables: Arc::default(),
             lanes: screener::Lanes::default(),
             is_monitor_live: AtomicBool::new(false),
             books: Mutex::default(),

@@ -60,12 +60,17 @@ impl LiveMonitor {
     }
 
     /// Returns the alerts that open a case, and then those that add to one.
-    fn observe(&mut self, compliance: &Compliance, page: Vec<Observed>) -> Vec<Alert> {
+    fn observe(&mut self, node: &node::Node, compliance: &Compliance, page: Vec<Observed>) -> Vec<Alert> {
         for case in compliance.cases_closed_after(self.closed_until_ns) {
             self.learn_case(compliance, &case);
         }
         let mut alerts = Vec::new();
         for group in page.chunks(PREFETCHED_PAYMENTS) {
+            if node.controls().compliance().monitoring() != Some(&self.rules_json) {
+                // This monitor has skipped payments, so it must be replaced even if its rules return.
+                self.rules_json.clear();
+                break;
+            }
             self.monitor
                 .prefetch(group.iter().map(|it| (&it.payment, it.outside, it.customers)));
             for it in group {
@@ -280,11 +285,11 @@ impl Service {
             let last_time = page.last().map_or(0, |it| it.payment.timestamp_ns);
             let before = live.monitor.counters();
             // This state is newer than the page, so it has every closing that preceded one of its payments.
-            let current = self.node.controls();
+            let (node, current) = (self.node.clone(), self.node.controls());
             live.monitor.cases().vacancies =
                 current.compliance().room_for_patterns(self.node.rules_version());
             let (mut live, alerts) = compute(move || {
-                let alerts = live.observe(current.compliance(), page);
+                let alerts = live.observe(&node, current.compliance(), page);
                 (live, alerts)
             })
             .await?;

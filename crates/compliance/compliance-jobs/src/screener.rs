@@ -8,10 +8,12 @@ mod own_numbers;
 mod run;
 mod scope;
 mod search;
+mod updates;
 
 pub(crate) use lanes::Lanes;
 pub(crate) use loading::Tables;
 pub(crate) use scope::compact;
+pub use updates::{ListUpdate, PreparedUpdate};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use controls::compliance::{ListSummary, StoredList, Target};

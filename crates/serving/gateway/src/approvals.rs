@@ -453,9 +453,14 @@ impl Gateway {
         id: u64,
         hash: String,
     ) -> Result<VisibleProposal, AuthError> {
-        if !self.proposal(request, id).await?.shows_content {
+        let visible = self.proposal(request, id).await?;
+        if !visible.shows_content {
             return Err(AuthError::Forbidden(UNREADABLE));
         }
+        let _prepared = match &visible.proposal.request.content {
+            Content::Setting(Setting::Compliance(setting)) => self.prepare_lists(request, setting).await,
+            _ => None,
+        };
         let approval = Action::Approve {
             proposal: id,
             hash,

@@ -461,7 +461,22 @@ impl Gateway {
         request: Request<'_>,
         setting: ComplianceSetting,
     ) -> Result<(), AuthError> {
+        let _prepared = match self.node.is_approval_enabled() {
+            true => None,
+            false => self.prepare_lists(request, &setting).await,
+        };
         self.set_control(request, Setting::Compliance(setting)).await
+    }
+
+    /// Builds the index that a setting will need, if it changes the sanctions lists.
+    pub(crate) async fn prepare_lists(
+        &self,
+        request: Request<'_>,
+        setting: &ComplianceSetting,
+    ) -> Option<compliance::PreparedUpdate> {
+        self.compliance
+            .prepare_update(compliance::ListUpdate::of(setting)?, request.deadline)
+            .await
     }
 
     /// Looks up the account that an operation is about, and notes it in the audit record.

@@ -1,7 +1,7 @@
 //! Decides on which thread a request is screened, so that no request holds up a cheaper one.
 //!
 //! A few short texts are screened where they arrive. A batch takes turns with others on one thread per core, at the
-//! priority of monitoring, which it therefore cannot starve. Long texts have a queue of their own.
+//! priority of monitoring, which it therefore cannot starve. A subject that proves expensive starts again in another queue.
 
 use super::search::{Budget, Search, Stop};
 use super::{Subject, SubjectText};
@@ -18,22 +18,23 @@ use tokio::sync::Semaphore;
 const INLINE_SUBJECTS_MAX: usize = 4;
 const INLINE_CHARS_MAX: usize = 70;
 const INLINE_TIME_MAX: Duration = Duration::from_micros(300);
-/// The longest name, and the longest line of remittance text, in ISO 20022.
-const SHORT_CHARS_MAX: usize = 140;
+/// A subject is expensive if its search checks for cancellation more often, which it does every 64 candidates. Unlike
+/// time, this count does not grow on a busy machine.
+const CHEAP_CHECKS_MAX: usize = 256;
 /// After this time, a batch queues again for its next subject.
 const TURN: Duration = Duration::from_millis(5);
 
 pub(crate) struct Lanes {
-    short_texts: Arc<Semaphore>,
-    long_texts: Arc<Semaphore>,
+    cheap: Arc<Semaphore>,
+    expensive: Arc<Semaphore>,
 }
 
 impl Default for Lanes {
     fn default() -> Self {
         let cores = std::thread::available_parallelism().map_or(2, usize::from);
         Self {
-            short_texts: Arc::new(Semaphore::new(cores)),
-            long_texts: Arc::new(Semaphore::new(cores.div_ceil(2))),
+            cheap: Arc::new(Semaphore::new(cores)),
+            expensive: Arc::new(Semaphore::new(cores.div_ceil(2))),
         }
     }
 }
@@ -47,8 +48,13 @@ struct Batch {
 
 impl Batch {
     /// Screens at least one subject, and more until `pause_at`. A subject that is stopped remains.
-    fn advance(&mut self, budget: &Budget<'_>, pause_at: Instant) -> Result<(), Stop> {
+    fn advance(&mut self, budget: &Budget<'_>, checks_max: usize, pause_at: Instant) -> Result<(), Stop> {
         while let Some(subject) = self.remaining.front() {
+            let checks = Cell::new(0);
+            let budget = &Budget {
+                is_cancelled: &|| checks.replace(checks.get() + 1) >= checks_max || (budget.is_cancelled)(),
+                ..*budget
+            };
             let flagged = self.search.flagged.len();
             let screened = screen_subject(&mut self.search, &self.node, subject, budget);
             if screened.inspect_err(|_| self.search.flagged.truncate(flagged))? {
@@ -101,39 +107,40 @@ impl Lanes {
                 chars_max: INLINE_CHARS_MAX,
                 is_cancelled: &|| Instant::now() >= end,
             };
-            let _continues_below = batch.advance(&budget, end);
+            let _continues_below = batch.advance(&budget, CHEAP_CHECKS_MAX, end);
         }
-        let mut is_long = false;
+        let mut is_expensive = false;
         while !batch.remaining.is_empty() {
-            let (lane, chars_max) = if is_long {
-                (&self.long_texts, usize::MAX)
+            let (lane, checks_max) = if is_expensive {
+                (&self.expensive, usize::MAX)
             } else {
-                (&self.short_texts, SHORT_CHARS_MAX)
+                (&self.cheap, CHEAP_CHECKS_MAX)
             };
             let permit = Cell::new(Some(lane.clone().acquire_owned().await.ok()?));
             let turn = compute(move || {
                 let pause_at = Instant::now() + TURN;
                 let is_cancelled = || {
                     let now = Instant::now();
-                    // A short text can be expensive too. It then lets the queue pass.
-                    if !is_long && now >= pause_at + TURN {
+                    // A subject that overruns its turn lets the queue pass.
+                    if !is_expensive && now >= pause_at + TURN {
                         permit.set(None);
                     }
                     now >= deadline
                 };
                 let result = batch.advance(
                     &Budget {
-                        chars_max,
+                        chars_max: usize::MAX,
                         is_cancelled: &is_cancelled,
                     },
+                    checks_max,
                     pause_at,
                 );
                 (batch, result)
             });
-            (batch, is_long) = match turn.await.ok().filter(|_| Instant::now() < deadline)? {
+            (batch, is_expensive) = match turn.await.ok().filter(|_| Instant::now() < deadline)? {
                 (batch, Ok(())) => (batch, false),
-                (batch, Err(Stop::TooLong)) => (batch, true),
-                (_, Err(Stop::Cancelled | Stop::Undecryptable)) => return None,
+                (batch, Err(Stop::TooLong | Stop::Cancelled)) => (batch, true),
+                (_, Err(Stop::Undecryptable)) => return None,
             };
         }
         Some(batch)

@@ -1,27 +1,24 @@
 //! Keeps the screener current. Each change of the lists, the settings or the erasures starts with empty caches.
 
 use super::{Screener, countries};
-use crate::list_changes::{decode, in_force};
 use crate::{ComplianceError, Service, compute, names};
-use boxed_async::boxed;
-use controls::compliance::{ListSummary, Screening, StoredList};
+use controls::compliance::{Screening, StoredList};
 use screening::{Index, List, Lookup, Searcher};
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 /// Half of this holds three to six million clean texts.
 const CACHE_BYTES: usize = 256 << 20;
 
 /// What depends on the lists alone, and takes about a second to build.
 pub(crate) struct Tables {
-    index: Arc<Index>,
+    pub(super) index: Arc<Index>,
     lookup: Arc<Lookup>,
 }
 
 impl Tables {
     /// Builds the tables, unless a shard of this process has them already.
-    fn of(lists: Vec<Arc<List>>) -> Arc<Self> {
+    pub(super) fn of(lists: Vec<Arc<List>>) -> Arc<Self> {
         static IN_USE: Mutex<Vec<Weak<Tables>>> = Mutex::new(Vec::new());
         let in_use = || IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
         in_use().retain(|it| it.strong_count() > 0);
@@ -74,32 +71,6 @@ impl Service {
         self.metrics.cannot_screen.load(Ordering::Relaxed)
     }
 
-    fn prepared_tables(&self) -> MutexGuard<'_, Option<Arc<Tables>>> {
-        self.prepared_tables
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Builds the index that the import of this list will need, while payments continue against the lists in force.
-    ///
-    /// # Errors
-    /// [`ComplianceError`] if a list cannot be read.
-    #[boxed]
-    pub async fn prepare_import(&self, summary: &ListSummary, encoded: &[u8]) -> Result<(), ComplianceError> {
-        let current = self.screener().await?;
-        let lists = current.iter().flat_map(|it| it.tables.index.lists());
-        let mut lists: BTreeMap<String, _> = lists
-            .map(|it| (it.source.name().to_owned(), it.clone()))
-            .collect();
-        lists.insert(
-            summary.source.clone(),
-            Arc::new(in_force(decode(encoded.to_vec()).await?, summary)),
-        );
-        let tables = compute(move || Tables::of(lists.into_values().collect())).await?;
-        *self.prepared_tables() = Some(tables);
-        Ok(())
-    }
-
     async fn load(
         &self,
         screening: &Screening,
@@ -115,9 +86,7 @@ impl Service {
                 None => Arc::new(self.list_in_force(stored).await?),
             });
         }
-        let tables = compute(move || Tables::of(lists)).await?;
-        self.prepared_tables().take();
-        Ok(Some(tables))
+        Ok(Some(compute(move || Tables::of(lists)).await?))
     }
 }
 

@@ -1,10 +1,11 @@
 //! Tests what a screener keeps when the lists or the privacy state change.
 
 use super::*;
-use crate::{summarize_list, test_service};
-use controls::compliance::ComplianceAction;
+use crate::{ListUpdate, summarize_list, test_service};
+use controls::compliance::{ComplianceAction, ListSummary};
 use controls::privacy::PrivacyAction;
 use screening::TextKind;
+use std::time::{Duration, Instant};
 
 fn list_of(name: &str) -> (ListSummary, Vec<u8>) {
     let list = screening::read_list(&[format!("name\n{name}\n").as_bytes()]).unwrap();
@@ -13,6 +14,18 @@ fn list_of(name: &str) -> (ListSummary, Vec<u8>) {
 
 async fn current(service: &Service) -> Arc<Screener> {
     service.screener().await.unwrap().unwrap()
+}
+
+async fn prepare(service: &Service, update: ListUpdate<'_>) -> Weak<Tables> {
+    let prepared = service
+        .prepare_update(update, Instant::now() + Duration::from_hours(1))
+        .await
+        .unwrap();
+    assert!(
+        service.prepare_update(update, Instant::now()).await.is_none(),
+        "another change must wait"
+    );
+    Arc::downgrade(prepared.0.as_ref().unwrap())
 }
 
 async fn import(service: &Service, name: &str) -> Arc<Screener> {
@@ -34,8 +47,7 @@ async fn an_import_forgets_clean_texts_and_all_shards_use_its_prepared_index() {
     let shards = directories.each_ref().map(test_service);
     let before = import(&shards[0], "Ilbert Norvia").await;
     let (summary, encoded) = list_of(NAME);
-    shards[0].prepare_import(&summary, &encoded).await.unwrap();
-    let prepared = Arc::downgrade(shards[0].prepared_tables().as_ref().unwrap());
+    let prepared = prepare(&shards[0], ListUpdate::Import(&summary, &encoded)).await;
     assert!(Arc::ptr_eq(&before, &current(&shards[0]).await));
     assert_eq!(hits(&before), 0);
     for shard in &shards {
@@ -43,6 +55,8 @@ async fn an_import_forgets_clean_texts_and_all_shards_use_its_prepared_index() {
         assert_eq!(Arc::as_ptr(&after.tables), prepared.as_ptr());
         assert_eq!(hits(&after), 1);
     }
+    let emptied = prepare(&shards[0], ListUpdate::Remove(&summary.source)).await;
+    assert!(emptied.upgrade().unwrap().index.lists().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

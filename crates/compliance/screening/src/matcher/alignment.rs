@@ -2,6 +2,7 @@
 
 use super::lexicon::{ANY_LEGAL_FORM, is_lineage_particle};
 use super::name::{Name, Role, Token};
+use super::partners::Unlinked;
 use super::spelling::{Distance, SAME_SOUND, typing_error};
 use super::{Positions, positions};
 
@@ -65,7 +66,13 @@ pub(super) struct Alignment {
 impl Alignment {
     /// Chooses greedily among `candidates`, which are sorted by rank, and then pairs the minor tokens that the index
     /// does not hold. Only the query's tokens in `window` are used.
-    pub fn new(query: &Name, listed: &Name, candidates: &[Pair], window: Positions) -> Self {
+    pub fn new(
+        query: &Name,
+        listed: &Name,
+        candidates: &[Pair],
+        unlinked: &[Unlinked],
+        window: Positions,
+    ) -> Self {
         let mut alignment = Self::default();
         for pair in candidates.iter().filter(|pair| pair.query & !window == 0) {
             // Only the last word of a name can be cut, and only its outer words can touch other text.
@@ -78,10 +85,17 @@ impl Alignment {
                 alignment.add_if_free(*pair);
             }
         }
-        for relate in [same_token, related_token] {
+        for is_same in [true, false] {
+            let relate = if is_same { same_token } else { related_token };
             for listed_position in positions(listed.all() & !alignment.listed) {
                 let listed_token = &listed.tokens[listed_position];
-                let options = positions(window & !alignment.query).filter_map(|query_position| {
+                let relatives = &unlinked[listed_position].relatives;
+                let relatives = if is_same {
+                    relatives.same
+                } else {
+                    relatives.related
+                };
+                let options = positions(window & relatives & !alignment.query).filter_map(|query_position| {
                     let query_token = &query.tokens[query_position];
                     Some(Pair {
                         query: 1 << query_position,
@@ -113,24 +127,8 @@ impl Alignment {
     }
 }
 
-/// The listed tokens that `token` can be paired with even if the index does not link them.
-pub(super) fn minor_partners(token: &Token, listed: &Name) -> Positions {
-    let minor = if matches!(token.role, Role::Word | Role::Generic) {
-        listed.all() & !listed.required
-    } else {
-        listed.all()
-    };
-    let is_related = |&position: &usize| {
-        let other = &listed.tokens[position];
-        same_token(token, other).is_some() || related_token(token, other).is_some()
-    };
-    positions(minor)
-        .filter(is_related)
-        .map(|position| 1 << position)
-        .sum()
-}
-
-fn same_token(query: &Token, listed: &Token) -> Option<Relation> {
+#[inline]
+pub(super) fn same_token(query: &Token, listed: &Token) -> Option<Relation> {
     match (query.role, listed.role) {
         _ if query.spelling.text == listed.spelling.text => Some(Relation::Spelling(0)),
         (Role::LegalForm(left), Role::LegalForm(right)) if left == right => Some(Relation::SameLegalForm),
@@ -138,7 +136,8 @@ fn same_token(query: &Token, listed: &Token) -> Option<Relation> {
     }
 }
 
-fn related_token(query: &Token, listed: &Token) -> Option<Relation> {
+/// `Layout` relies on this: a listed word is related only to tokens that begin it and, if it is short, to minor tokens.
+pub(super) fn related_token(query: &Token, listed: &Token) -> Option<Relation> {
     let (left, right) = (&*query.spelling.text, &*listed.spelling.text);
     let typo = || typing_error(left.as_bytes(), right.as_bytes()).map(Relation::Spelling);
     match (query.role, listed.role) {

@@ -6,9 +6,9 @@
 use super::alignment::{Pair, Relation};
 use super::name::{INITIAL_WEIGHT, Name, TOKENS_MAX};
 use super::score::{
-    ATTACHED_TEXT, CUT_OFF, EQUIVALENT, INITIAL, JOINT_SHORT_NAME, LOW_WEIGHT, MISSING_END, SCALE_MAX,
-    SCALE_MIN, SHORT_NAME, TRUNCATED, TYPICAL_WEIGHT, WEAK_ALIAS, is_short_name, missing_token_cost,
-    spelling_cost,
+    ATTACHED_TEXT, CUT_OFF, EQUIVALENT, INITIAL, JOINT_SHORT_NAME, LOW_WEIGHT, MISSING_END,
+    ORGANIZATION_INITIAL, SCALE_MAX, SCALE_MIN, SHORT_NAME, TRUNCATED, TYPICAL_WEIGHT, WEAK_ALIAS,
+    is_short_name, missing_token_cost, spelling_cost,
 };
 use super::{Positions, ends, positions};
 
@@ -106,7 +106,12 @@ impl Ceiling<'_> {
             };
             let mut paired = net(cost, token.weight);
             if has(reach.by_initial) {
-                paired = paired.min(net(INITIAL, INITIAL_WEIGHT));
+                let cost = if listed.is_organization {
+                    ORGANIZATION_INITIAL
+                } else {
+                    INITIAL
+                };
+                paired = paired.min(net(cost, INITIAL_WEIGHT));
             }
             covered |= Positions::from(paired.plain.is_finite()) << position;
             itemized = itemized.plus(paired.min(net(self.missing_cost(position), 0.0)));

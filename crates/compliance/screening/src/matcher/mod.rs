@@ -18,6 +18,7 @@ mod chance;
 mod explanation;
 mod index;
 mod key_table;
+mod layout;
 mod lexicon;
 mod listed_names;
 mod name;

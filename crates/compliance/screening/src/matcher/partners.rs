@@ -1,51 +1,30 @@
 //! For each token of a query, the tokens of one listed name with which it can be paired.
 
-use super::alignment::{Pair, minor_partners};
+use super::alignment::Pair;
 use super::ceiling::Reach;
-use super::name::{Name, Role, TOKENS_MAX, Token};
+use super::layout::{Layout, Relatives};
+use super::name::{Name, TOKENS_MAX};
 use super::score::{EXTRA_WORD, SURROUNDING_TEXT};
-use super::spans::may_fill_field;
 use super::{Positions, positions};
 
-/// What all candidates need to know about a query, by the position of a token.
-pub(super) struct Layout {
-    /// The first token with the same spelling and role, which has the same partners.
-    first_equal: Vec<usize>,
-    /// The last tokens of the spans that start here and may fill a field.
-    field_ends: Vec<Positions>,
-}
-
-impl Layout {
-    pub fn new(query: &Name) -> Self {
-        let tokens = &query.tokens;
-        let first_equal = |token: &Token| {
-            tokens
-                .iter()
-                .take_while(|it| it.role != token.role || it.spelling.text != token.spelling.text)
-                .count()
-        };
-        let field_ends = |start| {
-            (start..tokens.len())
-                .filter(|last| may_fill_field(query, start, last + 1, false))
-                .fold(0, |set, last| set | 1 << last)
-        };
-        Self {
-            first_equal: tokens.iter().map(first_equal).collect(),
-            field_ends: (0..tokens.len()).map(field_ends).collect(),
-        }
-    }
+/// The tokens of the query that one listed token can be paired with without a link, as in [`Reach`].
+pub(super) struct Unlinked {
+    pub relatives: Relatives,
+    minor: Positions,
+    initials: Positions,
 }
 
 pub(super) struct Partners<'a> {
-    layout: &'a Layout,
+    field_ends: &'a [Positions],
     query: &'a Name,
-    listed: &'a Name,
+    /// Those that can join the holders of an account.
+    conjunctions: Positions,
+    /// A span can be read as cut off only if it has one of these tokens.
+    pub cut_anchors: Positions,
     /// By the position in the query.
     pub all: [Positions; TOKENS_MAX],
-    /// Those that need no link, as in [`Reach`].
-    minor: [Positions; TOKENS_MAX],
-    by_initial: [Positions; TOKENS_MAX],
-    fragments: [Positions; TOKENS_MAX],
+    /// By the position in the listed name.
+    pub unlinked: Vec<Unlinked>,
     /// The query's tokens that begin a listed one, and those among them that the next token continues.
     fragment_starts: Positions,
     long_fragment_starts: Positions,
@@ -56,15 +35,18 @@ pub(super) struct Partners<'a> {
 }
 
 impl<'a> Partners<'a> {
-    pub fn new(query: &'a Name, layout: &'a Layout, listed: &'a Name, pairs: &[Pair]) -> Self {
+    pub fn new<'n>(query: &'a Name, layout: &'a Layout<'n>, listed: &'n Name, pairs: &[Pair]) -> Self {
         let mut partners = Self {
             query,
-            listed,
+            field_ends: &layout.field_ends,
+            conjunctions: if listed.is_organization {
+                0
+            } else {
+                query.conjunctions
+            },
+            cut_anchors: query.all(),
             all: [0; TOKENS_MAX],
-            minor: [0; TOKENS_MAX],
-            layout,
-            by_initial: [0; TOKENS_MAX],
-            fragments: [0; TOKENS_MAX],
+            unlinked: Vec::with_capacity(listed.tokens.len()),
             fragment_starts: 0,
             long_fragment_starts: 0,
             pairable: 0,
@@ -76,50 +58,55 @@ impl<'a> Partners<'a> {
             partners.linked |= pair.query;
             partners.joined |= pair.query & pair.query << 1;
         }
-        (0..query.tokens.len()).for_each(|position| partners.add_unlinked(position));
+        partners.pairable = partners.linked;
+        for (position, token) in listed.tokens.iter().enumerate() {
+            let (relatives, bit) = (layout.relatives(token), 1 << position);
+            let initials = if listed.words & bit == 0 {
+                0
+            } else {
+                relatives.fragments & layout.initials
+            };
+            let mut minor = (relatives.same | relatives.related) & !initials;
+            if listed.required & bit != 0 {
+                minor &= layout.minor;
+            }
+            positions(minor | initials).for_each(|it| partners.all[it] |= bit);
+            partners.pairable |= minor | initials;
+            partners.fragment_starts |= relatives.fragments;
+            partners.long_fragment_starts |= relatives.long_fragments;
+            partners.unlinked.push(Unlinked {
+                relatives,
+                minor,
+                initials,
+            });
+        }
+        // An organization's name never loses its beginning.
+        if listed.is_organization && listed.required & 1 == 1 {
+            let links = pairs.iter().filter(|it| it.listed & 1 == 1);
+            partners.cut_anchors = links.fold(
+                partners.unlinked[0].minor | partners.unlinked[0].initials,
+                |set, it| set | it.query,
+            );
+        }
         partners
-    }
-
-    fn add_unlinked(&mut self, position: usize) {
-        let (token, first) = (&self.query.tokens[position], self.layout.first_equal[position]);
-        let text = &*token.spelling.text;
-        if first < position {
-            self.minor[position] = self.minor[first];
-            self.by_initial[position] = self.by_initial[first];
-            self.fragments[position] = self.fragments[first];
-        } else {
-            for (partner, other) in self.listed.tokens.iter().enumerate() {
-                self.fragments[position] |= Positions::from(begins(text, &other.spelling.text)) << partner;
-            }
-            if token.role == Role::Initial {
-                self.by_initial[position] = self.fragments[position] & self.listed.words;
-            }
-            self.minor[position] = minor_partners(token, self.listed) & !self.by_initial[position];
-        }
-        self.all[position] |= self.minor[position] | self.by_initial[position];
-        self.pairable |= Positions::from(self.all[position] != 0) << position;
-        for other in self.listed.at(self.fragments[position]) {
-            let next = self.query.tokens.get(position + 1);
-            let is_long =
-                next.is_some_and(|next| begins(&next.spelling.text, &other.spelling.text[text.len()..]));
-            self.fragment_starts |= 1 << position;
-            self.long_fragment_starts |= Positions::from(is_long) << position;
-        }
     }
 
     /// The last tokens of the spans from `start` that may be read as cut off, with or without a fragment after them.
     pub fn cut_ends(&self, start: usize) -> Positions {
-        match self.layout.field_ends[start] {
+        match self.field_ends[start] {
             0 => 0,
             ends => ends | (ends & self.fragment_starts | self.long_fragment_starts) >> 1,
         }
     }
 
-    fn minor_reach(&self, window: Positions) -> Reach {
+    /// `following` has the tokens that may come right after a span.
+    fn minor_reach(&self, window: Positions, following: Positions) -> Reach {
         let mut reach = Reach::default();
-        for position in positions(window & self.pairable) {
-            reach.minor |= self.minor[position];
-            reach.by_initial |= self.by_initial[position];
+        for (position, it) in self.unlinked.iter().enumerate() {
+            let bit = |set: Positions| Positions::from(set != 0) << position;
+            reach.minor |= bit(it.minor & window);
+            reach.by_initial |= bit(it.initials & window);
+            reach.by_fragment |= bit(it.relatives.fragments & following);
         }
         reach
     }
@@ -127,10 +114,8 @@ impl<'a> Partners<'a> {
     /// Covers the whole query and all of its spans, unless they are read as cut off.
     pub fn reach_of_any(&self) -> Reach {
         Reach {
-            by_fragment: positions(self.fragment_starts & self.pairable << 1)
-                .fold(0, |set, position| set | self.fragments[position]),
-            may_be_joint: self.query.conjunctions != 0,
-            ..self.minor_reach(self.query.all())
+            may_be_joint: self.conjunctions != 0,
+            ..self.minor_reach(self.query.all(), self.pairable << 1)
         }
     }
 
@@ -147,25 +132,19 @@ impl<'a> Partners<'a> {
         let whole = self.query.all();
         Reach {
             extra_cost: self.unpaired_words_cost(whole).min(SURROUNDING_TEXT),
-            ..self.minor_reach(whole)
+            ..self.minor_reach(whole, 0)
         }
     }
 
     /// The reach of a span whose first and last token are paired.
     pub fn reach_of(&self, window: Positions) -> Reach {
-        let (query, mut reach) = (self.query, self.minor_reach(window));
         let (start, end) = (window.trailing_zeros() as usize, window.ilog2() as usize + 1);
-        reach.by_fragment = self.fragments.get(end).copied().unwrap_or(0);
-        reach.may_be_cut_off = self.cut_ends(start) >> (end - 1) & 1 == 1;
-        reach.may_be_joint = query.conjunctions & window != 0;
+        let mut reach = self.minor_reach(window, 1 << end);
+        reach.may_be_cut_off = self.cut_ends(start) >> (end - 1) & 1 == 1 && window & self.cut_anchors != 0;
+        reach.may_be_joint = self.conjunctions & window != 0;
         if !reach.may_be_joint {
             reach.extra_cost = self.unpaired_words_cost(window);
         }
         reach
     }
-}
-
-/// Whether `part`, which is not empty, is the beginning of a longer `whole`.
-fn begins(part: &str, whole: &str) -> bool {
-    whole.len() > part.len() && part.bytes().zip(whole.bytes()).all(|(left, right)| left == right)
 }

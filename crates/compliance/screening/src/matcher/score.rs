@@ -33,6 +33,7 @@ pub(super) const TRUNCATED: f32 = 0.15;
 pub(super) const ATTACHED_TEXT: f32 = 0.1;
 pub(super) const EQUIVALENT: f32 = 0.06;
 pub(super) const INITIAL: f32 = 0.08;
+pub(super) const ORGANIZATION_INITIAL: f32 = 0.15;
 /// What a person's first or last name costs more than another missing word.
 pub(super) const MISSING_END: f32 = 0.04;
 pub(super) const EXTRA_WORD: f32 = 0.09;
@@ -247,7 +248,7 @@ impl Match<'_> {
             }
             Relation::TextAfter | Relation::TextBefore => ATTACHED_TEXT,
             Relation::Equivalent => EQUIVALENT,
-            Relation::Initial if self.is_organization() => 0.15,
+            Relation::Initial if self.is_organization() => ORGANIZATION_INITIAL,
             Relation::Initial => INITIAL,
             Relation::SameLegalForm => 0.01,
             Relation::OtherLegalForm => 0.07,

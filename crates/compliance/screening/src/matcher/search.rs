@@ -2,10 +2,10 @@
 
 use super::alignment::{Alignment, Pair};
 use super::explanation::explain;
+use super::layout::Layout;
 use super::listed_names::EntryId;
 use super::name::{Name, TOKENS_MAX, tokenize};
 use super::outline::Outline;
-use super::partners::Layout;
 use super::score::{CONTRADICTION, Match};
 use super::shortlist::Shortlist;
 use super::spans::{EXTRA_TOKENS_MAX, best_match};

@@ -6,8 +6,9 @@
 use super::alignment::{Alignment, Pair, Relation};
 use super::boundary::stands_alone;
 use super::ceiling::Ceiling;
+use super::layout::Layout;
 use super::name::{Name, Role};
-use super::partners::{Layout, Partners};
+use super::partners::Partners;
 use super::score::{Match, Order};
 use super::{Positions, positions, range, span};
 use std::cell::LazyCell;
@@ -29,7 +30,7 @@ pub(super) const FULL_LINE_CHARS: usize = 31;
 /// `is_promising` accepts the listed tokens that it could pair. A match that scores below `floor` may be missed.
 pub(super) fn best_match<'a>(
     unaligned: &Match<'a>,
-    layout: &Layout,
+    layout: &Layout<'a>,
     pairs: &[Pair],
     floor: Option<f32>,
     is_promising: impl Fn(Positions) -> bool,
@@ -38,11 +39,11 @@ pub(super) fn best_match<'a>(
     let partners = Partners::new(query, layout, listed, pairs);
     let ranked = LazyCell::new(|| {
         let mut ranked = pairs.to_vec();
-        ranked.sort_by_key(Pair::rank);
+        ranked.sort_by_cached_key(Pair::rank);
         ranked
     });
     let align = |window| Match {
-        alignment: Alignment::new(query, listed, &ranked, window),
+        alignment: Alignment::new(query, listed, &ranked, &partners.unlinked, window),
         ..*unaligned
     };
     let may_beat = |score: f32, window: Positions, reach| {
@@ -56,6 +57,9 @@ pub(super) fn best_match<'a>(
         })
     };
     let needs_cut = !may_beat(0.0, query.all(), partners.reach_of_any());
+    if needs_cut && partners.cut_anchors == 0 {
+        return None;
+    }
     let mut best =
         (!needs_cut && may_beat(0.0, query.all(), partners.reach_of_whole())).then(|| align(query.all()));
     let mut best_score = best.as_ref().map_or(0.0, Match::score);
@@ -114,6 +118,9 @@ fn windows(
             .min(start + listed.tokens.len() + EXTRA_TOKENS_MAX);
         let (mut covered, mut is_linked) = (0, false);
         let ends = pairable & range(start, limit) & wanted_ends(start);
+        if ends == 0 || linked & range(start, limit) == 0 {
+            continue;
+        }
         for end in positions(pairable & span(ends | 1 << start)) {
             covered |= partners[end];
             is_linked |= linked >> end & 1 == 1;

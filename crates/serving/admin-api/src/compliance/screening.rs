@@ -286,12 +286,11 @@ async fn replace(
         service.check_import(action)?;
         list.warnings.extend(edition_warnings(state, &list.summary));
     } else {
-        // If this fails or takes too long, the index is built after the import.
-        let time_left = call.deadline.saturating_duration_since(std::time::Instant::now());
-        if service.check_import(action.clone()).is_ok() {
-            let _prepared =
-                tokio::time::timeout(time_left / 2, service.prepare_import(&list.summary, &encoded)).await;
-        }
+        let update = compliance::ListUpdate::Import(&list.summary, &encoded);
+        let _prepared = match service.check_import(action.clone()) {
+            Ok(_) => service.prepare_update(update, call.deadline).await,
+            Err(_) => None,
+        };
         state
             .gateway
             .record_compliance(call.auth_request(), action, encoded)

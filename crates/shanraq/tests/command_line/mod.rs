@@ -36,6 +36,7 @@ mod performance_budgets;
 mod privacy;
 mod problems;
 mod quick_start;
+mod real_payment_budget;
 mod refunds;
 mod reports;
 mod scrubbing;

@@ -1,12 +1,10 @@
-//! Budgets for a node's allocations, instructions and system calls per transfer, in a debug build.
+//! Budgets for a node's allocations and system calls per transfer, in a debug build.
 //!
 //! A slow machine adds background work to these counts, so a budget fails only if every attempt exceeds it.
 
 use harness::binary::run;
 use harness::deadlines::wait_for_exit;
 use harness::node::{Node, serve_command};
-use std::os::unix::fs::DirBuilderExt as _;
-use std::process::Command;
 
 const ATTEMPTS: usize = 3;
 
@@ -58,22 +56,7 @@ fn system_calls_counted_by_root_are_within_budget() {
     }
 }
 
-#[test]
-#[ignore = "slow: runs the binary"]
-fn allocations_and_instructions_per_real_payment_are_within_budget() {
-    const PAYMENTS: u32 = 1_000;
-    const LIMITS: [f64; 2] = [1.0, 1.0];
-    let without_load = count_under_valgrind(2);
-    assert_within("real-payments", "budgets", 1.0, || {
-        let loaded = count_under_valgrind(PAYMENTS);
-        let [allocations, instructions] =
-            [0, 1].map(|it| (loaded[it] - without_load[it]) / f64::from(PAYMENTS));
-        println!("{allocations:.1} allocations and {instructions:.0} instructions per payment");
-        (allocations / LIMITS[0]).max(instructions / LIMITS[1])
-    });
-}
-
-fn assert_within(workload: &str, unit: &str, limit: f64, measure: impl Fn() -> f64) {
+pub(super) fn assert_within(workload: &str, unit: &str, limit: f64, measure: impl Fn() -> f64) {
     let mut counts = Vec::new();
     for _ in 0..ATTEMPTS {
         let count = measure();
@@ -99,46 +82,7 @@ fn count_allocations(workload: &str, transfers: u32) -> f64 {
     .json();
     node.signal("TERM");
     assert!(wait_for_exit(&mut node.child).success());
-    allocations_in(&std::fs::read_to_string(log).unwrap())
-}
-
-/// The allocations and the instructions in the whole life of a node that books real payments.
-fn count_under_valgrind(payments: u32) -> [f64; 2] {
-    let directory = tempfile::tempdir().unwrap();
-    let path = |name: &str| directory.path().join(name);
-    std::fs::DirBuilder::new()
-        .mode(0o700)
-        .create(path("key-store"))
-        .unwrap();
-    std::fs::write(path("node.toml"), "[privacy]\nkey_store = 'key-store'\n").unwrap();
-    let (serve, mut valgrind) = (serve_command(&path("data")), Command::new("valgrind"));
-    valgrind.args([
-        "--tool=cachegrind",
-        "--cache-sim=no",
-        "--cachegrind-out-file=counts",
-        "--fair-sched=yes",
-    ]);
-    valgrind
-        .arg(serve.get_program())
-        .args(serve.get_args())
-        .args(["--config", "node.toml"]);
-    let mut node = Node::start_with_log(
-        valgrind
-            .env("MIMALLOC_SHOW_STATS", "1")
-            .current_dir(directory.path()),
-        &path("log"),
-    );
-    run(&format!("bench --json --workload real-payments --accounts 200 --list-names 500 --transfers {payments} --address {}", node.address)).json();
-    node.signal("TERM");
-    wait_for_exit(&mut node.child);
-    let [log, counts] = ["log", "counts"].map(|name| std::fs::read_to_string(path(name)).unwrap());
-    [
-        allocations_in(&log),
-        counts.rsplit_once("summary:").unwrap().1.trim().parse().unwrap(),
-    ]
-}
-
-fn allocations_in(log: &str) -> f64 {
+    let log = std::fs::read_to_string(log).unwrap();
     let size_classes = log.lines().filter(|line| line.trim_start().starts_with("bin "));
     let count: f64 = size_classes.map(parse_count).sum();
     assert!(count > 0.0, "mimalloc printed no counts:\n{log}");

@@ -53,9 +53,13 @@ impl LossMonitor {
 
     fn save(&self) -> Option<&PathBuf> {
         self.directories.iter().find(|directory| {
-let _may_exist = std::fs::DirBuilder::new().mode(0o700).create(directory);
-let saved = self.watch.save_open_segment(directory);
-saved.inspect_err(|error| tracing::warn!(%error, directory = %directory.display(), "cannot save the open segment")).is_ok()
-})
+            let _may_exist = std::fs::DirBuilder::new().mode(0o700).create(directory);
+            let saved = self.watch.save_open_segment(directory);
+            if let Err(error) = &saved {
+                let directory = directory.display();
+                tracing::warn!(%error, %directory, "cannot save the open segment");
+            }
+            saved.is_ok()
+        })
     }
 }

@@ -2,7 +2,7 @@
 //! segments and the page of every 64th block. The pages of older segments are learned when they are read.
 
 use super::segment::PAGE_BYTES;
-use super::watch::LastWrite;
+use super::watch::{LastWrite, Watched};
 use ledger::Height;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +17,7 @@ pub(crate) struct BlockIndex {
     head: AtomicU64,
     segments: RwLock<Vec<SegmentIndex>>,
     last_write: Mutex<Option<LastWrite>>,
+    watched: Mutex<Option<Watched>>,
     suspects: Mutex<BTreeSet<Height>>,
 }
 
@@ -80,6 +81,10 @@ impl BlockIndex {
 
     pub(super) fn last_write(&self) -> MutexGuard<'_, Option<LastWrite>> {
         self.last_write.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn watched(&self) -> MutexGuard<'_, Option<Watched>> {
+        self.watched.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The first heights of the segments in which a read has failed.

@@ -12,6 +12,7 @@ mod reader;
 mod recover;
 mod repair;
 mod segment;
+mod segment_copy;
 mod watch;
 mod watermark;
 
@@ -28,6 +29,7 @@ pub(crate) use recover::{Tail, classify_tail};
 pub use segment::has_segments;
 use segment::{PADDING, erase, segment_file_name};
 pub(crate) use segment::{PAGE_BYTES, PageContent, Segment, disk_extent, io_error, list_segments};
+use segment_copy::SegmentCopy;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -223,7 +225,7 @@ impl LocalJournal {
                 return Ok(());
             }
             // A segment in another directory would hide the loss of this one. The block waits, as it does for space.
-            if !active.file.is_at(&active.path) {
+            if !active.file.is_at(&active.path) || self.index.has_lost(&active.path) {
                 return Err(AppendError::Full(io::Error::other(
                     "the open segment was deleted or replaced",
                 )));
@@ -313,7 +315,14 @@ impl LocalJournal {
             // The block is already durable. A stale watermark only weakens damage detection during recovery.
             tracing::warn!(%error, file = %self.watermark.path.display(), "failed to write the watermark");
         }
-        *self.index.last_write() = Some(LastWrite {
+        let previous = self.index.last_write().as_ref().map(|it| it.copy.clone());
+        let copy = match previous {
+            Some(copy) if !active.is_empty => copy,
+            previous => Arc::new(SegmentCopy::new(active.length, previous.as_deref())),
+        };
+        copy.append(&*active.file, active.offset, &self.buffer);
+        self.index.record_write(LastWrite {
+            copy,
             path: active.path.clone(),
             file: active.file.clone(),
             offset: active.offset,

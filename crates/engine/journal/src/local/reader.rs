@@ -58,16 +58,11 @@ impl BlockReader for LocalReader {
 }
 
 impl LocalReader {
-    /// The segment that the writer has open stays readable after it has lost its name, so that it can be archived.
+    /// The segment that the writer has open stays readable after its file was lost, so that it can be archived.
     fn open_segment(&self, path: &Path, read_ahead: u64) -> Result<Segment, JournalError> {
-        let open = self
-            .index
-            .last_write()
-            .as_ref()
-            .filter(|it| it.path == path)
-            .map(|it| it.file.clone());
-        match open.filter(|file| !file.is_at(path)) {
-            Some(file) => Segment::from_file(file, path, read_ahead),
+        let open = self.index.last_write().clone().filter(|it| it.path == path);
+        match open.filter(|it| !it.file.is_at(path) || self.index.has_lost(path)) {
+            Some(open) => Segment::from_file(open.copy, path, read_ahead),
             None => Segment::open(&*self.storage, path, read_ahead),
         }
     }

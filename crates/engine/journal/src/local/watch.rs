@@ -3,6 +3,8 @@
 //! Writes to such a file still succeed. The check runs on another thread, so it adds no system call to a commit.
 
 use super::LocalReader;
+use super::index::BlockIndex;
+use super::segment_copy::SegmentCopy;
 use crate::HEADER_BYTES;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,12 +12,12 @@ use std::sync::Arc;
 use storage::StorageFile;
 
 const HEADER_END_BYTES: usize = 8;
-const COPY_BYTES: u64 = 1 << 20;
 
 #[derive(Clone)]
 pub(super) struct LastWrite {
     pub path: PathBuf,
     pub file: Arc<dyn StorageFile>,
+    pub copy: Arc<SegmentCopy>,
     pub offset: u64,
     /// Identifies the block at `offset`.
     pub header_end: [u8; HEADER_END_BYTES],
@@ -33,40 +35,75 @@ impl LastWrite {
     }
 }
 
+/// What the watch has seen of the open segment.
+#[derive(Clone)]
+pub(super) struct Watched {
+    /// An earlier write is checked, because a later one would land on top of overwritten content.
+    write: LastWrite,
+    is_lost: bool,
+}
+
+impl BlockIndex {
+    /// Records a durable write. A segment is watched from its first one.
+    pub(super) fn record_write(&self, write: LastWrite) {
+        let mut watched = self.watched();
+        if watched
+            .as_ref()
+            .is_none_or(|it| !Arc::ptr_eq(&it.write.copy, &write.copy))
+        {
+            *watched = Some(Watched {
+                write: write.clone(),
+                is_lost: false,
+            });
+        }
+        *self.last_write() = Some(write);
+    }
+
+    /// Whether the open segment, which is at `path`, lacks something that was written to it.
+    pub(super) fn has_lost(&self, path: &Path) -> bool {
+        let watched = self.watched().clone().filter(|it| it.write.path == path);
+        watched.is_some_and(|it| it.is_lost || !it.write.is_in_place())
+    }
+}
+
 /// Watches the open segment of one journal.
 pub struct JournalWatch {
     journal: LocalReader,
-    /// An earlier write is checked, because a later one would land on top of overwritten content.
-    watched: Option<LastWrite>,
 }
 
 impl JournalWatch {
     /// Starts to watch.
     #[must_use]
     pub fn new(journal: LocalReader) -> Self {
-        Self {
-            journal,
-            watched: None,
-        }
+        Self { journal }
     }
 
     /// The path of the open segment, if what the writer has written is no longer there.
     pub fn lost_segment(&mut self) -> Option<PathBuf> {
-        let newest = self.journal.index.last_write().clone()?;
-        let watched = self.watched.get_or_insert_with(|| newest.clone());
+        let index = &self.journal.index;
+        let newest = Watched {
+            write: index.last_write().clone()?,
+            is_lost: false,
+        };
+        let Watched {
+            write,
+            is_lost: was_lost,
+        } = index.watched().clone()?;
+        // A file that is put back may lack the blocks that were written before the loss was noticed.
+        let is_intact = write.is_in_place() && (!was_lost || write.copy.is_stored_in(&*write.file));
         // Compaction replaces a segment once it is sealed.
-        let is_open = || {
-            self.journal
-                .index
+        let is_lost = !is_intact
+            && index
                 .last_write()
                 .as_ref()
-                .is_some_and(|it| it.path == watched.path)
-        };
-        if !watched.is_in_place() && is_open() {
-            return Some(watched.path.clone());
-        }
-        *watched = newest;
-        None
+                .is_some_and(|it| it.path == write.path);
+        let path = is_lost.then(|| write.path.clone());
+        *index.watched() = Some(if is_lost {
+            Watched { write, is_lost }
+        } else {
+            newest
+        });
+        path
     }
 
     /// Copies the open segment into a directory, under its own name.
@@ -80,14 +117,11 @@ impl JournalWatch {
             .last_write()
             .clone()
             .ok_or(io::ErrorKind::NotFound)?;
-        let (storage, length) = (&self.journal.storage, open.file.length()?);
+        let storage = &self.journal.storage;
         let path = directory.join(open.path.file_name().unwrap_or_default());
         let copy = storage.open(&path).or_else(|_| storage.create(&path))?;
-        for offset in (0..length).step_by(COPY_BYTES as usize) {
-            let mut bytes = vec![0; COPY_BYTES.min(length - offset) as usize];
-            open.file.read_exact_at(&mut bytes, offset)?;
-            copy.write_all_at(&bytes, offset)?;
-        }
+        copy.write_all_at(&open.copy.written(), 0)?;
+        copy.set_length(open.copy.length()?)?;
         copy.sync_data()?;
         storage.sync_directory(directory)
     }

@@ -8,7 +8,7 @@ pub const JOURNAL_LOST: ProblemKind = ProblemKind {
     title: "the journal was deleted, replaced or unmounted",
     effect: StopsWrites("journal"),
     grace_s: 0,
-    remedy: "Put the same files back. Otherwise keep the node running, and follow docs/runbooks/problems.md. Overwritten blocks that the archive lacks are lost.",
+    remedy: "Put the same files back. Otherwise keep the node running, and follow docs/runbooks/problems.md.",
 };
 
 pub const SUPERSEDED: ProblemKind = ProblemKind {

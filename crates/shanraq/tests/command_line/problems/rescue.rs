@@ -26,6 +26,40 @@ fn what_was_acknowledged_after_the_journal_was_deleted_reaches_the_archive() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
+fn an_overwritten_segment_is_saved_and_archived_from_memory() {
+    let mut scene = Scene::start("");
+    let segment = scene.segments().pop().unwrap();
+    let outdated = fs::read(&segment).unwrap();
+    scene.take_away("archive");
+    scene.node.pay(5..6);
+    scene.restart("");
+    scene.node.pay(6..7);
+    fs::write(&segment, outdated).unwrap();
+    let refused = (7..50_000)
+        .find(|&id| scene.node.try_pay(id..id + 1).is_none())
+        .unwrap();
+    scene.put_back("archive");
+    scene.files.wait_for_archive(&scene.node);
+    scene.files.restore("restored", &[]).json();
+    assert_eq!(
+        scene.files.verified_balance("restored"),
+        u64::from(refused - 1) * 5
+    );
+
+    let mut files = fs::read_dir(scene.files.path("data"))
+        .unwrap()
+        .map(|it| it.unwrap().path());
+    let rescued = files
+        .find(|it| it.to_string_lossy().contains("shanraq-rescued-"))
+        .unwrap();
+    fs::copy(rescued.join(segment.file_name().unwrap()), &segment).unwrap();
+    eventually(|| scene.node.try_pay(refused..refused + 1).is_some());
+    scene.node.kill();
+    assert_eq!(scene.files.verified_balance("data"), u64::from(refused) * 5);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
 fn a_start_repairs_sealed_segments_from_the_archive() {
     let mut scene = Scene::start(SMALL_SEGMENTS);
     scene.node.kill();

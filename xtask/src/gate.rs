@@ -218,8 +218,7 @@ fn run_step(step: Step, options: &Options, earlier: &[StepOutcome]) -> StepOutco
     }
     run_timed(name.clone(), Some(plan.budget), || {
         // One step at a time shows its progress. The others print their output in one piece when they end.
-        if matches!(step, Step::Build | Step::Test) || plan.lane == Lane::Exclusive || options.only == [step]
-        {
+        if matches!(step, Step::Build | Step::Test) || options.only == [step] {
             println!("\n==== {name}");
             return step.execute(&options.scope());
         }

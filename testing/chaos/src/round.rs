@@ -437,7 +437,8 @@ async fn converged_states(
     cluster: &TestCluster,
     id_space: IdSpace,
 ) -> Result<(Vec<NamedState>, Vec<Violation>)> {
-    let deadline = Instant::now() + CONVERGENCE_TIMEOUT;
+    let mut deadline = Instant::now() + CONVERGENCE_TIMEOUT;
+    let mut previous_rows = None;
     loop {
         let is_last_attempt = Instant::now() >= deadline;
         create_accounts(cluster, id_space).await?;
@@ -445,8 +446,14 @@ async fn converged_states(
             Ok((ledger_time, states)) => {
                 let mut violations = check_states(id_space.ledger(), &states);
                 violations.extend(check_timeouts(&states[0].observed, ledger_time));
-                if is_last_attempt || violations.is_empty() {
+                // Views differ if a hold expires between their reads. The load has stopped, so that ends.
+                let rows = states[0].observed.rows.len();
+                let is_changing = previous_rows.replace(rows).is_some_and(|it| it < rows);
+                if is_last_attempt && !is_changing || violations.is_empty() {
                     return Ok((states, violations));
+                }
+                if is_changing {
+                    deadline = Instant::now() + CONVERGENCE_TIMEOUT;
                 }
             }
             Err(error) if is_last_attempt => return Err(error),

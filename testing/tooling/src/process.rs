@@ -7,6 +7,9 @@ use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::Instant;
 
+/// How much of a failed command's output its error repeats.
+const ERROR_TAIL_BYTES: usize = 4_000;
+
 /// The checkout's root.
 pub fn workspace_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -75,7 +78,12 @@ pub fn run_buffered(name: &str, command: &mut Command) -> Result<()> {
     writeln!(stdout, "\n---- {name} ({:.1} s)", started.elapsed().as_secs_f64())?;
     stdout.write_all(&text)?;
     drop(stdout);
-    ensure!(status.success(), "`{}` failed: {status}", format_command(command));
+    ensure!(
+        status.success(),
+        "`{}` failed: {status}; its output ends with:\n{}",
+        format_command(command),
+        String::from_utf8_lossy(&text[text.len().saturating_sub(ERROR_TAIL_BYTES)..])
+    );
     Ok(())
 }
 

@@ -35,6 +35,7 @@ pub(crate) fn detect() -> Option<Lanes> {
 }
 
 #[target_feature(enable = "avx512f,avx512vl")]
+#[inline]
 fn vector(word: impl Fn(usize) -> u32) -> __m256i {
     let at = |lane| word(lane).cast_signed();
     _mm256_setr_epi32(at(0), at(1), at(2), at(3), at(4), at(5), at(6), at(7))
@@ -42,8 +43,9 @@ fn vector(word: impl Fn(usize) -> u32) -> __m256i {
 
 /// Reads half of each block, and transposes it so that each vector has the same word of every block.
 #[target_feature(enable = "avx512f,avx512vl")]
-fn read_words(blocks: &[Block; LANES], first: usize, words: &mut [__m256i]) {
-    let row = |lane: usize| vector(|index| u32::from_be_bytes(blocks[lane].as_chunks().0[first + index]));
+#[inline]
+fn read_words<const FIRST: usize>(blocks: &[Block; LANES], words: &mut [__m256i; 64]) {
+    let row = |lane: usize| vector(|index| u32::from_be_bytes(blocks[lane].as_chunks().0[FIRST + index]));
     let interleave = |[a, b, c, d]: [__m256i; 4]| {
         [
             _mm256_unpacklo_epi32(a, c),
@@ -55,16 +57,16 @@ fn read_words(blocks: &[Block; LANES], first: usize, words: &mut [__m256i]) {
     let low = interleave(interleave([row(0), row(1), row(2), row(3)]));
     let high = interleave(interleave([row(4), row(5), row(6), row(7)]));
     for index in 0..4 {
-        words[first + index] = _mm256_permute2x128_si256::<0x20>(low[index], high[index]);
-        words[first + index + 4] = _mm256_permute2x128_si256::<0x31>(low[index], high[index]);
+        words[FIRST + index] = _mm256_permute2x128_si256::<0x20>(low[index], high[index]);
+        words[FIRST + index + 4] = _mm256_permute2x128_si256::<0x31>(low[index], high[index]);
     }
 }
 
 #[target_feature(enable = "avx512f,avx512vl")]
 fn compress(states: &mut States, blocks: &[Block; LANES]) {
     let mut schedule = [_mm256_set1_epi32(0); 64];
-    read_words(blocks, 0, &mut schedule);
-    read_words(blocks, 8, &mut schedule);
+    read_words::<0>(blocks, &mut schedule);
+    read_words::<8>(blocks, &mut schedule);
     for round in 16..64 {
         let (early, late) = (schedule[round - 15], schedule[round - 2]);
         let sigma0 = logic::<XOR>(rotate::<7>(early), rotate::<18>(early), shift::<3>(early));

@@ -199,7 +199,7 @@ pub enum Workload {
     /// Customers' payments with random ids. With `--address`, each run with a new seed adds to the same ledger.
     Payments,
     /// Payments with names, numbers and references, with every control on. With `--address`, it changes that ledger's
-    /// limits, privacy, sanctions lists and monitoring rules.
+    /// limits, privacy, sanctions lists, screened fields and monitoring rules.
     RealPayments,
 }
 

@@ -21,6 +21,8 @@ const INLINE_TIME_MAX: Duration = Duration::from_micros(300);
 /// A subject is expensive if its search checks for cancellation more often, which it does every 64 candidates. Unlike
 /// time, this count does not grow on a busy machine.
 const CHEAP_CHECKS_MAX: usize = 256;
+/// Four lines of remittance text. A longer text is expensive before its first candidate is known.
+const CHEAP_CHARS_MAX: usize = 560;
 /// After this time, a batch queues again for its next subject.
 const TURN: Duration = Duration::from_millis(5);
 
@@ -111,10 +113,10 @@ impl Lanes {
         }
         let mut is_expensive = false;
         while !batch.remaining.is_empty() {
-            let (lane, checks_max) = if is_expensive {
-                (&self.expensive, usize::MAX)
+            let (lane, checks_max, chars_max) = if is_expensive {
+                (&self.expensive, usize::MAX, usize::MAX)
             } else {
-                (&self.cheap, CHEAP_CHECKS_MAX)
+                (&self.cheap, CHEAP_CHECKS_MAX, CHEAP_CHARS_MAX)
             };
             let permit = Cell::new(Some(lane.clone().acquire_owned().await.ok()?));
             let turn = compute(move || {
@@ -129,7 +131,7 @@ impl Lanes {
                 };
                 let result = batch.advance(
                     &Budget {
-                        chars_max: usize::MAX,
+                        chars_max,
                         is_cancelled: &is_cancelled,
                     },
                     checks_max,

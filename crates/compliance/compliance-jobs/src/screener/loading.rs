@@ -17,24 +17,29 @@ pub(crate) struct Tables {
 }
 
 impl Tables {
-    /// Builds the tables, unless a shard of this process has them already.
+    /// Builds the tables, unless a shard of this process has them already. Simultaneous callers share one build.
     pub(super) fn of(lists: Vec<Arc<List>>) -> Arc<Self> {
         static IN_USE: Mutex<Vec<Weak<Tables>>> = Mutex::new(Vec::new());
+        static BUILDING: Mutex<()> = Mutex::new(());
         let in_use = || IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
-        in_use().retain(|it| it.strong_count() > 0);
-        let known: Vec<_> = in_use().iter().filter_map(Weak::upgrade).collect();
-        known
-            .into_iter()
-            .find(|it| it.index.lists() == lists)
-            .unwrap_or_else(|| {
-                let index = Arc::new(Index::new(lists));
-                let tables = Arc::new(Self {
-                    lookup: Arc::new(Lookup::new(&index)),
-                    index,
-                });
-                in_use().push(Arc::downgrade(&tables));
-                tables
-            })
+        let find = || {
+            in_use().retain(|it| it.strong_count() > 0);
+            let known: Vec<_> = in_use().iter().filter_map(Weak::upgrade).collect();
+            known.into_iter().find(|it| it.index.lists() == lists)
+        };
+        if let Some(tables) = find() {
+            return tables;
+        }
+        let _building = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);
+        find().unwrap_or_else(|| {
+            let index = Arc::new(Index::new(lists));
+            let tables = Arc::new(Self {
+                lookup: Arc::new(Lookup::new(&index)),
+                index,
+            });
+            in_use().push(Arc::downgrade(&tables));
+            tables
+        })
     }
 }
 

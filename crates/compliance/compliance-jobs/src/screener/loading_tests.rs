@@ -59,6 +59,19 @@ async fn an_import_forgets_clean_texts_and_all_shards_use_its_prepared_index() {
     assert!(emptied.upgrade().unwrap().index.lists().is_empty());
 }
 
+#[test]
+fn simultaneous_callers_share_one_index() {
+    let list = Arc::new(screening::read_list(&[b"name\nOrsolya Venkmar\n"]).unwrap());
+    let barrier = std::sync::Barrier::new(4);
+    let build = || {
+        barrier.wait();
+        Tables::of(vec![list.clone()])
+    };
+    let tables =
+        std::thread::scope(|scope| [(); 4].map(|()| scope.spawn(build)).map(|it| it.join().unwrap()));
+    assert!(tables.iter().all(|it| Arc::ptr_eq(it, &tables[0])));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn any_change_of_the_privacy_state_replaces_the_caches_but_not_the_index() {
     let directory = tempfile::tempdir().unwrap();

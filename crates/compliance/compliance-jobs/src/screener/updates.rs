@@ -37,22 +37,29 @@ impl<'a> ListUpdate<'a> {
 pub struct PreparedUpdate(pub(super) OwnedMutexGuard<Option<Arc<Tables>>>);
 
 impl Service {
-    /// Returns `None` if this fails or takes half of the time that is left. The index is then built after the change.
+    /// Returns `None` if this fails or takes half of the time that is left. The index is then completed after the change.
     #[boxed]
     pub async fn prepare_update(&self, update: ListUpdate<'_>, deadline: Instant) -> Option<PreparedUpdate> {
         let prepare = async {
             let mut prepared = PreparedUpdate(self.prepared_tables.clone().lock_owned().await);
-            let tables = self.tables_after(update).await.ok()?;
-            let previous = prepared.0.replace(tables);
-            tokio::spawn(compute(move || drop(previous)));
-            Some(prepared)
+            let lists = self.lists_after(update).await.ok()?;
+            // A build that outlasts the timeout is still kept.
+            compute(move || {
+                *prepared.0 = Some(Tables::of(lists));
+                prepared
+            })
+            .await
+            .ok()
         };
         tokio::time::timeout(deadline.saturating_duration_since(Instant::now()) / 2, prepare)
             .await
             .ok()?
     }
 
-    async fn tables_after(&self, update: ListUpdate<'_>) -> Result<Arc<Tables>, ComplianceError> {
+    async fn lists_after(
+        &self,
+        update: ListUpdate<'_>,
+    ) -> Result<Vec<Arc<screening::List>>, ComplianceError> {
         let current = self.screener().await?;
         let lists = current.iter().flat_map(|it| it.tables.index.lists());
         let mut lists: BTreeMap<String, _> = lists
@@ -81,6 +88,6 @@ impl Service {
                 }
             }
         }
-        Ok(compute(move || Tables::of(lists.into_values().collect())).await?)
+        Ok(lists.into_values().collect())
     }
 }

@@ -1,8 +1,9 @@
 //! An immutable multimap from the keys of spellings to terms.
 
 use super::bloom::BloomFilter;
+use super::{Positions, positions};
 
-const BATCH: usize = 16;
+const BATCH: usize = 32;
 
 pub(super) struct KeyTable {
     /// Each key with the id of a term that has it, sorted.
@@ -34,18 +35,21 @@ impl KeyTable {
     /// Adds the ids of the terms that have these keys. Each step covers many keys, so that their cache misses overlap.
     pub fn find(&self, keys: &[u32], ids: &mut Vec<u32>) {
         for keys in keys.chunks(BATCH) {
-            let (mut present, mut count) = ([0; BATCH], 0);
-            for &key in keys {
-                present[count] = key;
-                count += usize::from(self.keys.may_contain(key.into()));
+            // A store whose address depended on the filter would make each lookup wait for the one before.
+            let known = keys.iter().rev().fold(0, |set, &key| {
+                set << 1 | Positions::from(self.keys.may_contain(key.into()))
+            });
+            if known == 0 {
+                continue;
             }
+            let present = || positions(known).map(|index| keys[index]);
             let mut buckets = [&self.entries[..0]; BATCH];
-            for (entries, &key) in buckets.iter_mut().zip(&present[..count]) {
+            for (entries, key) in buckets.iter_mut().zip(present()) {
                 let index = bucket(key, self.starts.len() - 1);
                 *entries = &self.entries[self.starts[index] as usize..self.starts[index + 1] as usize];
                 std::hint::black_box(entries.first().copied());
             }
-            for (entries, &key) in buckets.iter().zip(&present[..count]) {
+            for (entries, key) in buckets.iter().zip(present()) {
                 ids.extend(entries.iter().filter(|entry| entry.0 == key).map(|entry| entry.1));
             }
         }

@@ -22,6 +22,8 @@ pub struct RepairOutcome {
     pub repaired_segments: u64,
     /// Describes the newest damage that remains.
     pub damage: Option<String>,
+    /// Whether a start would meet it, and there is no archive.
+    pub prevents_start: bool,
 }
 
 impl JournalRepair {
@@ -38,6 +40,8 @@ impl JournalRepair {
                     outcome.repaired_segments += 1;
                 }
                 Err(obstacle) => {
+                    outcome.prevents_start |=
+                        self.archive.is_none() && self.journal.is_read_at_startup(heights.start);
                     outcome
                         .damage
                         .get_or_insert(format!("{error}; it was not repaired: {obstacle}"));

@@ -174,6 +174,9 @@ impl DiskMonitor {
                 .recv_timeout(interval)
                 .is_err_and(|error| error.is_disconnected())
             {
+                if let Some(journal) = journal {
+                    journal.finish(shared);
+                }
                 return Ok(());
             }
         }

@@ -112,6 +112,9 @@ impl Node {
 
     /// Decrypts each block and verifies its hash and its link to the previous block.
     fn check_chain(&self) -> Result<(), String> {
+        if self.problems().has(&problems::JOURNAL_LOST) {
+            return Err("the open segment is damaged or missing, and is read from memory".to_owned());
+        }
         // A follower receives a block before the block becomes readable from its journal.
         let journal = self.journal_reader();
         let height = self.status().height.min(journal.head());

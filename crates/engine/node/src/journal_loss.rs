@@ -51,6 +51,12 @@ impl LossMonitor {
         true
     }
 
+    /// Checks the whole segment while its copy in memory still exists.
+    pub fn finish(mut self, shared: &SharedState) {
+        self.watch.distrust();
+        self.check(shared);
+    }
+
     fn save(&self) -> Option<&PathBuf> {
         self.directories.iter().find(|directory| {
             let _may_exist = std::fs::DirBuilder::new().mode(0o700).create(directory);

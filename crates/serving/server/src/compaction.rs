@@ -4,7 +4,7 @@ use crate::config::Config;
 use backup::repair::JournalRepair;
 use journal::{CompactStatus, JournalError, SegmentCompactor, ShardId};
 use metrics::{Collector, Exposition};
-use node::problems::{JOURNAL_LOST, SEGMENT_DAMAGED};
+use node::problems::{JOURNAL_LOST, SEGMENT_DAMAGED, UNRECOVERABLE};
 use node::{DataLayout, Node, Priority};
 use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
 use std::sync::Arc;
@@ -72,6 +72,9 @@ impl CompactionTask {
         let damage = outcome
             .damage
             .filter(|_| !self.node.problems().has(&JOURNAL_LOST));
+        self.node
+            .problems()
+            .set(&UNRECOVERABLE, damage.clone().filter(|_| outcome.prevents_start));
         self.node.problems().set(&SEGMENT_DAMAGED, damage);
         self.next_repair_at =
             Instant::now() + (started.elapsed() * REPAIR_PAUSE_FACTOR).clamp(IDLE_PAUSE_MIN, IDLE_PAUSE_MAX);

@@ -4,8 +4,9 @@
 use super::{ArchivingState, lock};
 use archive::{ArchiveError, Archiver, Merge};
 use jiff::Timestamp;
+use journal::JournalError;
 use node::ClusterView;
-use node::problems::{ARCHIVE_FAILING, JOURNAL_LOST};
+use node::problems::{ARCHIVE_FAILING, JOURNAL_LOST, SEGMENT_DAMAGED, UNRECOVERABLE};
 use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, Sender};
@@ -76,6 +77,7 @@ impl UploadTask {
             &shared.config.place.url,
             result.as_ref().err().map(ToString::to_string),
         );
+        report_unreadable_block(shared, &result);
         report_upload_result(shared, result, &mut self.last_error_code);
     }
 }
@@ -132,6 +134,23 @@ fn upload(
     }
     *lock(&metrics.behind_since) = None;
     Ok(())
+}
+
+/// The archive cannot pass a block that a local journal has lost, so no later payment could be restored.
+fn report_unreadable_block(shared: &ArchivingState, result: &Result<(), ArchiveError>) {
+    let problems = shared.node.problems();
+    let cause = match result {
+        Ok(()) => None,
+        Err(ArchiveError::Journal(error))
+            if shared.node.journal_reader().as_local().is_some()
+                && (matches!(error, JournalError::Damaged { .. }) || problems.has(&SEGMENT_DAMAGED)) =>
+        {
+            Some(error.to_string())
+        }
+        Err(_) if problems.has(&SEGMENT_DAMAGED) => return,
+        Err(_) => None,
+    };
+    problems.set_for(&UNRECOVERABLE, &shared.config.place.url, cause);
 }
 
 /// Logs a failure once per run of identical error codes.

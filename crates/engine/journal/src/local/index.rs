@@ -5,7 +5,7 @@ use super::segment::PAGE_BYTES;
 use super::watch::{LastWrite, Watched};
 use ledger::Height;
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
 /// The interval between indexed blocks. Blocks in between are found by scanning forward.
@@ -18,6 +18,8 @@ pub(crate) struct BlockIndex {
     segments: RwLock<Vec<SegmentIndex>>,
     last_write: Mutex<Option<LastWrite>>,
     watched: Mutex<Option<Watched>>,
+    /// A read has failed there since the watch last looked.
+    pub(super) is_open_segment_suspect: AtomicBool,
     suspects: Mutex<BTreeSet<Height>>,
 }
 

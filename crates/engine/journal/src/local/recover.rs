@@ -22,7 +22,7 @@ const HEADER_READ_AHEAD_BYTES: u64 = 64 << 10;
 const BLOCK_READ_AHEAD_BYTES: u64 = 1 << 20;
 /// Only this many segments are read, so that opening takes no longer as the journal grows. The compactor checks
 /// the older ones.
-const SCANNED_SEGMENTS_MAX: usize = 4;
+pub(super) const SCANNED_SEGMENTS_MAX: usize = 4;
 /// A sector that ends with this many zeros was not written completely.
 const UNWRITTEN_BYTES: usize = 8;
 

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use storage::{KeyRing, Storage};
 
 const TEMPORARY_FILE: &str = "repair.tmp";
@@ -54,8 +55,12 @@ impl LocalReader {
     }
 
     pub(super) fn suspect(&self, height: Height) {
-        let segment = self.index.find(height);
-        self.index.suspects().extend(segment.map(|it| it.first_height));
+        let segment_of = |height| self.index.find(height).map(|it| it.first_height);
+        let segment = segment_of(height);
+        if segment == segment_of(self.head()) {
+            self.index.is_open_segment_suspect.store(true, Relaxed);
+        }
+        self.index.suspects().extend(segment);
     }
 
     /// Makes [`Self::damaged_segments`] examine the segment that an error names. Failed reads do this themselves.
@@ -71,6 +76,17 @@ impl LocalReader {
             _ => None,
         };
         height.into_iter().for_each(|height| self.suspect(height));
+    }
+
+    /// Whether damage in this segment prevents a start, even from a later snapshot.
+    #[must_use]
+    pub fn is_read_at_startup(&self, first_height: Height) -> bool {
+        self.index
+            .first_heights()
+            .iter()
+            .rev()
+            .take(super::recover::SCANNED_SEGMENTS_MAX)
+            .any(|it| *it == first_height)
     }
 
     /// Reads the suspected and the missing segments in full. Returns the heights of those that fail, newest first.

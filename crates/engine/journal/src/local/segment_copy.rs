@@ -40,13 +40,16 @@ impl SegmentCopy {
         written.extend_from_slice(bytes);
     }
 
-    /// Whether a file has the segment's length and everything that was written.
-    pub fn is_stored_in(&self, file: &dyn StorageFile) -> bool {
-        let written = self.written();
-        let mut stored = vec![0; written.len()];
-        file.length().is_ok_and(|it| it == self.length)
-            && file.read_exact_at(&mut stored, 0).is_ok()
-            && stored == *written
+    /// Whether a file has what was written at `offset`, as far as `buffer` reaches.
+    pub fn is_stored_in(&self, file: &dyn StorageFile, offset: usize, buffer: &mut [u8]) -> bool {
+        let length = buffer.len().min(self.written().len().saturating_sub(offset));
+        let stored = &mut buffer[..length];
+        file.read_exact_at(stored, offset as u64).is_ok()
+            && self
+                .written()
+                .get(offset..)
+                .unwrap_or_default()
+                .starts_with(stored)
     }
 }
 

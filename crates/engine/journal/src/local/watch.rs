@@ -9,9 +9,12 @@ use crate::HEADER_BYTES;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use storage::StorageFile;
 
 const HEADER_END_BYTES: usize = 8;
+/// Each check compares this much of the file with its copy, and the next one continues there.
+const CHUNK_BYTES: usize = 64 << 10;
 
 #[derive(Clone)]
 pub(super) struct LastWrite {
@@ -69,18 +72,45 @@ impl BlockIndex {
 /// Watches the open segment of one journal.
 pub struct JournalWatch {
     journal: LocalReader,
+    next_chunk: usize,
+    buffer: Vec<u8>,
 }
 
 impl JournalWatch {
     /// Starts to watch.
     #[must_use]
     pub fn new(journal: LocalReader) -> Self {
-        Self { journal }
+        Self {
+            journal,
+            next_chunk: 0,
+            buffer: vec![0; CHUNK_BYTES],
+        }
+    }
+
+    /// Makes the next check compare the whole segment.
+    pub fn distrust(&self) {
+        self.journal.suspect(self.journal.index.head());
+    }
+
+    /// Stops at a chunk that differs, so that the next call finds it at once.
+    fn compare(&mut self, write: &LastWrite, chunks_max: usize) -> bool {
+        let chunks = write.copy.written().len().div_ceil(CHUNK_BYTES);
+        for _ in 0..chunks.min(chunks_max) {
+            self.next_chunk %= chunks;
+            if !write
+                .copy
+                .is_stored_in(&*write.file, self.next_chunk * CHUNK_BYTES, &mut self.buffer)
+            {
+                return false;
+            }
+            self.next_chunk += 1;
+        }
+        true
     }
 
     /// The path of the open segment, if what the writer has written is no longer there.
     pub fn lost_segment(&mut self) -> Option<PathBuf> {
-        let index = &self.journal.index;
+        let index = self.journal.index.clone();
         let newest = Watched {
             write: index.last_write().clone()?,
             is_lost: false,
@@ -89,8 +119,15 @@ impl JournalWatch {
             write,
             is_lost: was_lost,
         } = index.watched().clone()?;
+        let is_suspect = index.is_open_segment_suspect.swap(false, Relaxed);
         // A file that is put back may lack the blocks that were written before the loss was noticed.
-        let is_intact = write.is_in_place() && (!was_lost || write.copy.is_stored_in(&*write.file));
+        let is_intact = write.is_in_place()
+            && match was_lost || is_suspect {
+                true => {
+                    write.file.length().ok() == write.copy.length().ok() && self.compare(&write, usize::MAX)
+                }
+                false => self.compare(&write, 1),
+            };
         // Compaction replaces a segment once it is sealed.
         let is_lost = !is_intact
             && index

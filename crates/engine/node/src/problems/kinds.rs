@@ -146,3 +146,11 @@ pub const SHARD_HAS_PROBLEM: ProblemKind = ProblemKind {
     grace_s: 0,
     remedy: "Look up its code in docs/runbooks/problems.md.",
 };
+
+pub const UNRECOVERABLE: ProblemKind = ProblemKind {
+    code: "NOD-0053",
+    title: "a restart or a restore would lose the payments after a damaged block",
+    effect: StopsWrites("journal"),
+    grace_s: 0,
+    remedy: "Keep the node running, and put back a copy of the file. Otherwise follow docs/runbooks/problems.md.",
+};

@@ -97,11 +97,16 @@ async fn deep_health_names_a_failed_disk_clock_chain_or_key_file() {
     std::fs::write(&key_file, original).unwrap();
     assert_eq!(wait_for_change(&server, &detail).await, "");
 
+    // The two checks notice the damage, and its repair, at different times.
     flip_last_block_bit(&server);
-    let detail = wait_for_change(&server, "").await;
-    assert!(detail.contains("chain: "), "{detail}");
+    let mut detail = String::new();
+    while !(detail.contains("chain: ") && detail.contains("journal: ")) {
+        detail = wait_for_change(&server, &detail).await;
+    }
     flip_last_block_bit(&server);
-    assert_eq!(wait_for_change(&server, &detail).await, "");
+    while !detail.is_empty() {
+        detail = wait_for_change(&server, &detail).await;
+    }
 
     let hour_ns = 3_600_000_000_000;
     let an_hour_ago = TimestampNs(SystemClock::wall_clock_now().0 - hour_ns);

@@ -5,6 +5,8 @@ use crate::on_postgres::support::Payments as _;
 use harness::binary::run_checked;
 use harness::wait::eventually;
 use std::fs;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 use std::process::Command;
 
 #[test]
@@ -27,6 +29,21 @@ fn what_was_acknowledged_after_the_journal_was_deleted_reaches_the_archive() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn an_overwritten_segment_is_saved_and_archived_from_memory() {
+    check_overwrite(|segment, outdated| fs::write(segment, outdated).unwrap());
+    check_overwrite(|segment, outdated| {
+        let first_change = fs::read(segment)
+            .unwrap()
+            .iter()
+            .zip(outdated)
+            .position(|(new, old)| new != old)
+            .unwrap();
+        let file = fs::File::options().write(true).open(segment).unwrap();
+        file.write_all_at(b"damage", first_change as u64).unwrap();
+    });
+}
+
+/// `overwrite` gets the open segment, and its content as far as it is archived.
+fn check_overwrite(overwrite: fn(&Path, &[u8])) {
     let mut scene = Scene::start("");
     let segment = scene.segments().pop().unwrap();
     let outdated = fs::read(&segment).unwrap();
@@ -34,7 +51,7 @@ fn an_overwritten_segment_is_saved_and_archived_from_memory() {
     scene.node.pay(5..6);
     scene.restart("");
     scene.node.pay(6..7);
-    fs::write(&segment, outdated).unwrap();
+    overwrite(&segment, &outdated);
     let refused = (7..50_000)
         .find(|&id| scene.node.try_pay(id..id + 1).is_none())
         .unwrap();

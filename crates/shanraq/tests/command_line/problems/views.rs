@@ -23,13 +23,14 @@ const PROBLEMS: &[(&str, u16, Change, Change)] = &[
     ("NOD-0041", 503, supersede, |it| it.reclaim()),
     ("NOD-0042", 200, |it| step_clock(it, "-1h"), |it| it.set_clock("+0")),
     ("NOD-0043", 200, block_probe, |it| fs::remove_dir(it.files.path("data/health-probe")).unwrap()),
-    ("NOD-0044", 200, flip_open_segment, flip_open_segment),
+    ("NOD-0044", 503, flip_open_segment, flip_open_segment),
     ("NOD-0045", 200, lose_segment, |it| it.put_back("archive")),
     ("NOD-0046", 503, |it| it.restart(FULL_DISK), |it| it.restart("")),
     ("NOD-0048", 200, fail_uploads, |it| it.put_back("archive")),
     ("NOD-0049", 200, renew_half, |it| it.put_back("key.pem")),
     ("NOD-0050", 200, fail_uploads, |it| it.put_back("archive")),
     ("NOD-0052", 200, lose_added_journal, |it| it.put_back("data/shards/1/journal")),
+    ("NOD-0053", 503, lose_unarchived_segment, |it| fs::rename(it.files.path("kept"), second_last_segment(it)).unwrap()),
     ("KEY-0014", 200, |it| it.take_away("data/keys"), |it| it.put_back("data/keys")),
     ("PRV-0002", 200, forget_key_store, |it| it.restart(KEY_STORE)),
 ];
@@ -61,6 +62,22 @@ fn lose_segment(scene: &mut Scene) {
     eventually(|| first.metadata().unwrap().len() < 8192);
     scene.take_away("archive");
     fs::remove_file(first).unwrap();
+}
+
+fn second_last_segment(scene: &Scene) -> std::path::PathBuf {
+    scene.segments().into_iter().nth_back(1).unwrap()
+}
+
+fn lose_unarchived_segment(scene: &mut Scene) {
+    scene.take_away("archive");
+    for id in 5..9 {
+        scene.node.pay(id..id + 1);
+    }
+    let sealed = second_last_segment(scene);
+    eventually(|| sealed.metadata().unwrap().len() < 8192);
+    fs::copy(&sealed, scene.files.path("kept")).unwrap();
+    fs::write(&sealed, "damaged").unwrap();
+    scene.put_back("archive");
 }
 
 fn lose_added_journal(scene: &mut Scene) {

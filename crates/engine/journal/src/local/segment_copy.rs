@@ -44,12 +44,12 @@ impl SegmentCopy {
     pub fn is_stored_in(&self, file: &dyn StorageFile, offset: usize, buffer: &mut [u8]) -> bool {
         let length = buffer.len().min(self.written().len().saturating_sub(offset));
         let stored = &mut buffer[..length];
+        // During the read, the segment may be sealed and its successor may take the memory.
         file.read_exact_at(stored, offset as u64).is_ok()
             && self
                 .written()
-                .get(offset..)
-                .unwrap_or_default()
-                .starts_with(stored)
+                .get(offset..offset + length)
+                .is_none_or(|it| it == stored)
     }
 }
 

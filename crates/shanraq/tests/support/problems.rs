@@ -9,8 +9,13 @@ pub fn assert_views(node: &Client, code: &str, is_active: bool) {
     wait_until(&format!("{code} is active: {is_active}"), || {
         // The deep check makes the node probe its files at once.
         node.send("GET", "/healthz/deep", "", "");
-        node.has_problem(code) == is_active
+        node.has_problem(code) == is_active && views_agree(node, code, is_active)
     });
+}
+
+/// An active problem must be in every view at once. One that has ended can return until each of its sources has retried.
+#[track_caller]
+fn views_agree(node: &Client, code: &str, is_active: bool) -> bool {
     let status = node.run("status");
     assert!(!is_active || status.code == 2, "{code}: {status:?}");
     let metrics = node.get_text("/metrics");
@@ -26,6 +31,11 @@ pub fn assert_views(node: &Client, code: &str, is_active: bool) {
         ),
         ("console", node.get_text("/console/")),
     ] {
-        assert_eq!(text.contains(code), is_active, "{code} in {view}: {text}");
+        if text.contains(code) != is_active {
+            assert!(!is_active, "{code} is not in {view}: {text}");
+            println!("{code} is still in {view}");
+            return false;
+        }
     }
+    true
 }

@@ -35,6 +35,9 @@ impl SegmentCopy {
             written.resize(offset as usize, 0);
             if let Err(error) = file.read_exact_at(&mut written, 0) {
                 tracing::warn!(%error, "cannot read the start of the open segment into memory");
+                // A copy with a hole would make the intact file look damaged. The next write tries again.
+                written.clear();
+                return;
             }
         }
         written.extend_from_slice(bytes);

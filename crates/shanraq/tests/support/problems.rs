@@ -13,7 +13,7 @@ pub fn assert_views(node: &Client, code: &str, is_active: bool) {
     });
 }
 
-/// An active problem must be in every view at once. One that has ended can return until each of its sources has retried.
+/// Only `NOD-0050` may return after it has ended, because each failing task recovers at its own next attempt.
 #[track_caller]
 fn views_agree(node: &Client, code: &str, is_active: bool) -> bool {
     let status = node.run("status");
@@ -32,7 +32,7 @@ fn views_agree(node: &Client, code: &str, is_active: bool) -> bool {
         ("console", node.get_text("/console/")),
     ] {
         if text.contains(code) != is_active {
-            assert!(!is_active, "{code} is not in {view}: {text}");
+            assert!(!is_active && code == "NOD-0050", "{code} in {view}: {text}");
             println!("{code} is still in {view}");
             return false;
         }

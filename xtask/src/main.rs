@@ -63,6 +63,8 @@ enum Task {
     },
     /// Run the slowest property tests with all their seeds.
     Properties,
+    /// Call every operation with its largest input from 64 callers, on a node with 2 GiB.
+    Resources,
     /// Run the cluster tests that the merge gate leaves out, such as the migration to TLS. Requires root.
     Clusters {
         /// Run only the tests that match this nextest filterset.
@@ -159,6 +161,7 @@ fn main() -> ExitCode {
         Task::Build => binary::under_test().map(|path| println!("{}", path.display())),
         Task::Setup => setup::install(),
         Task::Bank { first, seeds } => tier::test_bank(first, seeds),
+        Task::Resources => tier::test_resources(),
         Task::Properties => tier::test_properties(),
         Task::Clusters { filter } => tier::test_clusters(filter.as_deref()),
         Task::Nightly(options) => nightly::run(&options),

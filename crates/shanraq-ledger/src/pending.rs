@@ -27,6 +27,11 @@ pub(crate) trait DueItem: Clone + Default {
     /// The time at which the item is due, or `None` if it is never due.
     fn due_time(&self) -> Option<TimestampNs>;
 
+    /// The length of the metadata that the item keeps.
+    fn metadata_bytes(&self) -> usize {
+        0
+    }
+
     /// Orders items with the same due time after [`DueTable::order_by_rank`] has been called.
     fn rank(&self) -> u64 {
         0
@@ -70,6 +75,7 @@ pub(crate) struct DueTable<T> {
     /// The ids that are left out of `due_order`, whether or not the table has them.
     suspended: BTreeSet<TransferId>,
     is_ranked: bool,
+    pub(crate) metadata_bytes: usize,
     hasher: IdHasher,
 }
 
@@ -82,6 +88,7 @@ impl<T: DueItem> DueTable<T> {
             due_order: BTreeSet::new(),
             suspended: BTreeSet::new(),
             is_ranked: false,
+            metadata_bytes: 0,
             hasher,
         }
     }
@@ -136,6 +143,7 @@ impl<T: DueItem> DueTable<T> {
     /// The item's id must not be in the table yet.
     pub(crate) fn insert(&mut self, item: T) {
         let (id, due_key) = (item.id(), self.due_key(&item));
+        self.metadata_bytes += item.metadata_bytes();
         let slot = match self.free_slots.pop() {
             Some(slot) => {
                 *self.slots.get_mut(slot as usize) = item;
@@ -162,6 +170,7 @@ impl<T: DueItem> DueTable<T> {
         let (slot, _) = entry.remove();
         let item = std::mem::take(self.slots.get_mut(slot as usize));
         self.free_slots.push(slot);
+        self.metadata_bytes -= item.metadata_bytes();
         if let Some(due_key) = self.due_key(&item) {
             self.due_order.remove(&due_key);
         }

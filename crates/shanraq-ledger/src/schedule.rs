@@ -34,6 +34,10 @@ impl DueItem for ScheduledTransfer {
         Some(self.transfer.timestamp)
     }
 
+    fn metadata_bytes(&self) -> usize {
+        self.metadata.as_ref().map_or(0, |it| it.len())
+    }
+
     fn rank(&self) -> u64 {
         self.accepted.0
     }
@@ -219,5 +223,11 @@ impl Ledger {
     #[must_use]
     pub fn scheduled_len(&self) -> usize {
         self.scheduled.len()
+    }
+
+    /// The total length of the encrypted metadata of the scheduled transfers.
+    #[must_use]
+    pub fn scheduled_metadata_bytes(&self) -> usize {
+        self.scheduled.metadata_bytes
     }
 }

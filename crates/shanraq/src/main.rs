@@ -150,8 +150,19 @@ fn parse_command() -> Command {
     }
 }
 
+/// Some systems keep `/tmp` in memory.
+fn keep_temporary_files_on_disk() {
+    let on_disk = std::path::Path::new("/var/tmp");
+    if std::env::var_os("TMPDIR").is_none()
+        && rustix::fs::access(on_disk, rustix::fs::Access::WRITE_OK).is_ok()
+    {
+        let _ = tempfile::env::override_temp_dir(on_disk);
+    }
+}
+
 fn main() -> ExitCode {
     exit_quietly_on_broken_pipe();
+    keep_temporary_files_on_disk();
     key_providers::install();
     let result = match parse_command() {
         Command::Up(args) => commands::up::run(&args),

@@ -8,5 +8,6 @@ mod currencies;
 mod environment;
 mod logs;
 mod on_postgres;
+mod resources;
 mod support;
 mod system;

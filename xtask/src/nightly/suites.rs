@@ -22,6 +22,8 @@ pub enum Suite {
     Overload,
     /// Run 200 seeds of the whole-bank test.
     Bank,
+    /// Call every operation with its largest input from 64 callers, on a node with 2 GiB.
+    Resources,
     /// Run the slowest property tests with all their seeds.
     Properties,
     /// Compare 300 queries of each kind with the reference model.
@@ -106,7 +108,7 @@ impl Suite {
     fn inputs(self) -> &'static [Input] {
         match self {
             Self::Book => &[Under(&["docs/"]), Ending(&[".md"])],
-            Self::Bank => &[BINARY_TESTS],
+            Self::Bank | Self::Resources => &[BINARY_TESTS],
             Self::Properties => &[Under(&["crates/shanraq-ledger/", "crates/engine/state/", "crates/banking/sql-projection/",
                 "testing/harness/", "testing/ledger-model/", ".config/"])],
             Self::Clusters => &[BINARY_TESTS, DEPLOYMENT, Under(&["crates/deployment/", "docs/runbooks/",
@@ -136,6 +138,7 @@ impl Suite {
             Self::Compare => &["compare"],
             Self::Overload => &["overload"],
             Self::Bank => &["bank"],
+            Self::Resources => &["resources"],
             Self::Properties => &["properties"],
             Self::Scale => &["scale", "--transfers", "50000", "--seed", "1"],
             Self::Schemathesis => &["schemathesis", "--examples", "10"],

@@ -13,7 +13,7 @@ static ALLOCATOR: Counting = Counting;
 
 struct Counting;
 
-// SAFETY: Each method passes its arguments to mimalloc unchanged and returns its result. `record` neither allocates nor unwinds.
+// SAFETY: Each method passes its arguments to mimalloc unchanged and returns its result. `record` neither recurses nor unwinds.
 #[allow(unsafe_code)]
 unsafe impl GlobalAlloc for Counting {
     #[inline]

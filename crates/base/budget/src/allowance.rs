@@ -1,7 +1,6 @@
-//! Measures the memory of one request on every thread that works for it, and stops the work that cannot go on.
+//! The memory that one request uses and has reserved, and whether the request must stop.
 
-use crate::{Budget, Class, Refusal, Reservation, heap};
-use std::cell::{Cell, RefCell};
+use crate::{Budget, Class, Refusal, Reservation};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -11,23 +10,9 @@ const SMALL_BYTES_MAX: u64 = 1 << 20;
 const SMALL_STEP_BYTES: u64 = 16 << 10;
 /// How long a request that has changed nothing waits for memory.
 const WAIT_MAX: Duration = Duration::from_secs(5);
+const WAIT_WITHOUT_DEADLINE_MAX: Duration = Duration::from_secs(60);
 /// How often a waiting request tries again.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(5);
-/// A checkpoint looks at its request after this many calls, or after this much growth.
-const CHECK_EVERY_CALLS: u32 = 256;
-const CHECK_EVERY_BYTES: i64 = 64 << 10;
-
-thread_local! {
-    static CURRENT: RefCell<Option<Scope>> = const { RefCell::new(None) };
-    /// The thread's allocated bytes when they were last attributed to a request.
-    static MEASURED_UP_TO: Cell<i64> = const { Cell::new(0) };
-    static CALLS_LEFT: Cell<u32> = const { Cell::new(0) };
-}
-
-struct Scope {
-    allowance: Allowance,
-    may_block: bool,
-}
 
 /// Whether a request can still be refused as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +31,7 @@ pub struct Allowance(Arc<Request>);
 struct Request {
     budget: &'static Budget,
     class: Class,
-    deadline: Instant,
+    deadline: OnceLock<Instant>,
     used_bytes: AtomicI64,
     granted_bytes: AtomicU64,
     is_changing: AtomicBool,
@@ -60,6 +45,8 @@ struct Held {
     small: Reservation,
     large: Reservation,
     waiting_since: Option<Instant>,
+    /// What the request keeps even while it uses less, because other threads hold its data.
+    floor_bytes: u64,
 }
 
 impl Drop for Request {
@@ -71,7 +58,10 @@ impl Drop for Request {
 impl Request {
     fn add_usage(&self, bytes: i64) {
         let if_large = |used: i64| if used > SMALL_BYTES_MAX as i64 { used } else { 0 };
-        let before = self.used_bytes.fetch_add(bytes, Relaxed);
+        // A request also frees what other threads have allocated for it.
+        let (Ok(before) | Err(before)) = self
+            .used_bytes
+            .fetch_update(Relaxed, Relaxed, |used| Some((used + bytes).max(0)));
         let change = if_large(before + bytes) - if_large(before);
         if change != 0 {
             self.budget.measured_bytes.fetch_add(change, Relaxed);
@@ -100,28 +90,42 @@ impl Request {
 }
 
 impl Allowance {
-    /// Starts in [`Phase::Reading`], with nothing reserved.
-    pub fn new(budget: &'static Budget, class: Class, deadline: Instant) -> Self {
+    /// Reserves nothing yet.
+    pub fn new(budget: &'static Budget, class: Class, phase: Phase) -> Self {
         Self(Arc::new(Request {
             budget,
             class,
-            deadline,
+            deadline: OnceLock::new(),
             used_bytes: AtomicI64::new(0),
             granted_bytes: AtomicU64::new(0),
-            is_changing: AtomicBool::new(false),
+            is_changing: AtomicBool::new(phase == Phase::Changing),
             is_abandoned: AtomicBool::new(false),
             refusal: OnceLock::new(),
             held: Mutex::new(Held {
                 small: budget.small_pool(class).empty_reservation(),
                 large: budget.large_pool(class).empty_reservation(),
                 waiting_since: None,
+                floor_bytes: 0,
             }),
         }))
     }
 
-    /// The request for which this thread is working.
-    pub fn current() -> Option<Self> {
-        CURRENT.with_borrow(|scope| scope.as_ref().map(|it| it.allowance.clone()))
+    /// Only the first call has an effect.
+    pub fn set_deadline(&self, deadline: Instant) {
+        self.0.deadline.get_or_init(|| deadline);
+    }
+
+    pub(crate) fn add_usage(&self, bytes: i64) {
+        self.0.add_usage(bytes);
+    }
+
+    fn used_bytes(&self) -> u64 {
+        self.0.used_bytes.load(Relaxed) as u64
+    }
+
+    /// Whether the request was using more than 1 MiB at its last checkpoint or step.
+    pub fn is_large(&self) -> bool {
+        self.used_bytes() > SMALL_BYTES_MAX
     }
 
     pub fn phase(&self) -> Phase {
@@ -145,36 +149,62 @@ impl Allowance {
         self.0.refusal.get().copied()
     }
 
-    /// Runs one step of an asynchronous request. Its checkpoints never wait.
-    pub fn in_scope<T>(&self, work: impl FnOnce() -> T) -> T {
-        let _outer = self.enter(false);
-        work()
-    }
-
-    /// Runs blocking work for the request. Its checkpoints wait for memory.
-    pub fn in_blocking_scope<T>(&self, work: impl FnOnce() -> T) -> T {
-        let _outer = self.enter(true);
-        work()
-    }
-
-    fn enter(&self, may_block: bool) -> OuterScope {
-        OuterScope(switch_scope(Some(Scope {
-            allowance: self.clone(),
-            may_block,
-        })))
-    }
-
     /// Reserves what the request uses and `more_bytes`. If this returns false, try again after [`RETRY_INTERVAL`].
     ///
     /// # Errors
     /// Fails if the request can never fit, or has waited long enough.
     pub fn try_reserve(&self, more_bytes: u64) -> Result<bool, Refusal> {
-        let request = &*self.0;
-        let used = request.used_bytes.load(Relaxed).max(0) as u64;
-        let wanted = used + more_bytes.min(1 << 60);
-        if wanted <= request.granted_bytes.load(Relaxed) {
-            return Ok(true);
+        let wanted = self.used_bytes() + more_bytes.min(1 << 60);
+        match wanted <= self.0.granted_bytes.load(Relaxed) {
+            true => Ok(true),
+            false => self.try_hold(wanted),
         }
+    }
+
+    /// Like [`Self::try_reserve`], for an estimate that stays reserved until the request ends. Since it may be too high, it is
+    /// capped at half of the pool, or at `certain_bytes` if that is more.
+    pub fn try_reserve_estimate(&self, bytes: u64, certain_bytes: u64) -> Result<bool, Refusal> {
+        let bytes = bytes
+            .min(self.0.budget.large_pool(self.0.class).capacity_bytes / 2)
+            .max(certain_bytes);
+        if bytes > SMALL_BYTES_MAX {
+            self.0.held().floor_bytes = bytes;
+        }
+        self.try_reserve(bytes)
+    }
+
+    /// Like [`Self::try_reserve`], between two steps of an asynchronous request. A step cannot wait for memory, so a large request
+    /// takes none while its pool is overdrawn.
+    pub fn may_take_step(&self) -> Result<bool, Refusal> {
+        match self.refusal() {
+            Some(refusal) => Err(refusal),
+            None if self.is_large() && !self.is_shared() => self.try_hold(self.used_bytes()),
+            None => Ok(true),
+        }
+    }
+
+    /// Whether another thread is working for the request, and reserves for it.
+    fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+
+    /// Before an asynchronous request waits, accounts for its last step and returns what it no longer needs.
+    pub fn settle(&self) {
+        let (used, granted) = (self.used_bytes(), self.0.granted_bytes.load(Relaxed));
+        if used.max(granted) <= SMALL_BYTES_MAX {
+            return;
+        }
+        let mut held = self.0.held();
+        held.large.try_grow(used, u64::MAX);
+        let needed = used.max(held.floor_bytes);
+        if needed < granted / 2 && !self.is_shared() {
+            held.large.shrink_to(needed);
+            self.0.granted_bytes.store(needed, Relaxed);
+        }
+    }
+
+    fn try_hold(&self, wanted: u64) -> Result<bool, Refusal> {
+        let (request, used) = (&*self.0, self.used_bytes());
         let mut held = request.held();
         let Err(refusal) = request.grow(&mut held, wanted) else {
             held.waiting_since = None;
@@ -186,7 +216,11 @@ impl Allowance {
         }
         let now = Instant::now();
         let waited = now - *held.waiting_since.get_or_insert(now);
-        let may_wait = now < request.deadline && (waited < WAIT_MAX || self.phase() == Phase::Changing);
+        let has_time = request
+            .deadline
+            .get()
+            .map_or(waited < WAIT_WITHOUT_DEADLINE_MAX, |it| now < *it);
+        let may_wait = has_time && (waited < WAIT_MAX || self.phase() == Phase::Changing);
         match refusal {
             Refusal::Busy if may_wait => Ok(false),
             _ => Err(self.refuse(refusal)),
@@ -194,7 +228,7 @@ impl Allowance {
     }
 
     /// Stops the request, and returns the first reason for which it was stopped.
-    pub fn refuse(&self, refusal: Refusal) -> Refusal {
+    fn refuse(&self, refusal: Refusal) -> Refusal {
         *self.0.refusal.get_or_init(|| {
             self.0
                 .budget
@@ -204,96 +238,14 @@ impl Allowance {
         })
     }
 
-    fn require_wanted(&self) -> Result<(), Refusal> {
+    pub(crate) fn require_wanted(&self) -> Result<(), Refusal> {
         if self.phase() == Phase::Changing {
             return Ok(());
         }
-        if self.0.is_abandoned.load(Relaxed) || Instant::now() >= self.0.deadline {
+        if self.0.is_abandoned.load(Relaxed) || self.0.deadline.get().is_some_and(|it| Instant::now() >= *it)
+        {
             self.refuse(Refusal::Cancelled);
         }
         self.refusal().map_or(Ok(()), Err)
-    }
-}
-
-/// Restores the scope that was current before.
-struct OuterScope(Option<Scope>);
-
-impl Drop for OuterScope {
-    fn drop(&mut self) {
-        switch_scope(self.0.take());
-    }
-}
-
-fn switch_scope(next: Option<Scope>) -> Option<Scope> {
-    let previous = CURRENT.replace(next);
-    measure(previous.as_ref());
-    CALLS_LEFT.set(0);
-    previous
-}
-
-fn measure(scope: Option<&Scope>) {
-    let now = heap::thread_bytes();
-    let growth = now.wrapping_sub(MEASURED_UP_TO.replace(now));
-    if let Some(scope) = scope {
-        scope.allowance.0.add_usage(growth);
-    }
-}
-
-/// Accounts for what the current request has allocated so far. It is cheap enough for every item of a loop. It may wait, so
-/// the caller must hold no lock that payments need.
-///
-/// # Errors
-/// Fails if the work must stop. The caller may turn that into any error, because the request remembers the reason.
-#[inline]
-pub fn checkpoint() -> Result<(), Refusal> {
-    let growth = heap::thread_bytes().wrapping_sub(MEASURED_UP_TO.get());
-    match CALLS_LEFT.get().checked_sub(1) {
-        Some(left) if growth < CHECK_EVERY_BYTES => {
-            CALLS_LEFT.set(left);
-            Ok(())
-        }
-        _ => reserve(0),
-    }
-}
-
-/// Like [`checkpoint`], and also reserves `bytes` that the caller is about to allocate.
-///
-/// # Errors
-/// Fails if the work must stop.
-pub fn reserve(bytes: usize) -> Result<(), Refusal> {
-    CALLS_LEFT.set(0);
-    CURRENT.with_borrow(|scope| {
-        measure(scope.as_ref());
-        if let Some(Scope { allowance, may_block }) = scope {
-            allowance.require_wanted()?;
-            // An asynchronous request finishes its step, and waits before the next one.
-            while !allowance.try_reserve(bytes as u64)? && *may_block {
-                std::thread::sleep(RETRY_INTERVAL);
-                allowance.require_wanted()?;
-            }
-        }
-        CALLS_LEFT.set(CHECK_EVERY_CALLS);
-        Ok(())
-    })
-}
-
-/// Moves the current request to [`Phase::Changing`]. An upload calls it before it stores anything.
-///
-/// # Errors
-/// Fails if the request has been stopped, and must therefore change nothing.
-pub fn begin_changes() -> Result<(), Refusal> {
-    if let Some(allowance) = Allowance::current() {
-        allowance.require_wanted()?;
-        allowance.set_phase(Phase::Changing);
-    }
-    Ok(())
-}
-
-/// Makes blocking work count for the current request, on whichever thread it runs.
-pub fn inherit<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
-    let allowance = Allowance::current();
-    move || match allowance {
-        Some(allowance) => allowance.in_blocking_scope(work),
-        None => work(),
     }
 }

@@ -6,14 +6,27 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 /// A thread adds its count to the total once it has changed by this much.
 const BATCH_BYTES: i64 = 64 << 10;
 
+/// Makes a thread publish its first allocation at once, and all that follow its [`PublishOnExit`].
+const PUBLISH_NEXT: i64 = 1 << 62;
+
 static TOTAL_BYTES: AtomicI64 = AtomicI64::new(0);
 
 thread_local! {
-    static UNPUBLISHED_BYTES: Cell<i64> = const { Cell::new(0) };
+    static UNPUBLISHED_BYTES: Cell<i64> = const { Cell::new(PUBLISH_NEXT) };
+static ON_EXIT: PublishOnExit = const { PublishOnExit };
     static PUBLISHED_BYTES: Cell<i64> = const { Cell::new(0) };
 }
 
-/// Counts an allocation, or a deallocation if `bytes` is negative. It neither allocates nor panics.
+/// Without it, the total would drift with every thread that ends.
+struct PublishOnExit;
+
+impl Drop for PublishOnExit {
+    fn drop(&mut self) {
+        publish();
+    }
+}
+
+/// Counts an allocation, or a deallocation if `bytes` is negative. It neither panics nor uses the global allocator.
 #[inline(always)]
 pub fn record(bytes: i64) {
     let unpublished = UNPUBLISHED_BYTES.get().wrapping_add(bytes);
@@ -23,10 +36,15 @@ pub fn record(bytes: i64) {
     }
 }
 
-/// Adds this thread's count to the total. Short-lived threads call it before they end, or the total would drift.
 #[cold]
-pub fn publish() {
-    let bytes = UNPUBLISHED_BYTES.replace(0);
+fn publish() {
+    let mut bytes = UNPUBLISHED_BYTES.replace(0);
+    if bytes > PUBLISH_NEXT / 2 {
+        bytes -= PUBLISH_NEXT;
+    }
+    if ON_EXIT.try_with(|_| ()).is_err() {
+        UNPUBLISHED_BYTES.set(PUBLISH_NEXT);
+    }
     PUBLISHED_BYTES.set(PUBLISHED_BYTES.get().wrapping_add(bytes));
     TOTAL_BYTES.fetch_add(bytes, Relaxed);
 }

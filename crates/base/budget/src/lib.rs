@@ -7,12 +7,14 @@
 mod allowance;
 pub mod heap;
 mod pools;
+mod scope;
 mod shares;
 #[cfg(test)]
 mod tests;
 
-pub use allowance::{Allowance, Phase, RETRY_INTERVAL, begin_changes, checkpoint, inherit, reserve};
-pub use pools::{Budget, Class, Pool, Reservation};
+pub use allowance::{Allowance, Phase, RETRY_INTERVAL};
+pub use pools::{Budget, Class, Pool, Reservation, cache_bytes};
+pub use scope::{begin_changes, checkpoint, exempt, inherit, pause, reserve};
 pub use shares::{LIMIT_BYTES_MIN, Shares};
 
 /// Why the work of a request must stop.

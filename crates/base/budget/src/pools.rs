@@ -1,8 +1,8 @@
 //! The pools from which requests reserve memory. No class can take from the pools of the other.
 
 use crate::{Refusal, Shares, heap};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::{LazyLock, OnceLock};
 
 static PROCESS: OnceLock<Budget> = OnceLock::new();
 
@@ -19,8 +19,8 @@ pub struct Pool {
     pub name: &'static str,
     pub capacity_bytes: u64,
     used_bytes: AtomicU64,
-    /// Whether a request has been allowed to exceed the capacity.
-    has_borrower: AtomicBool,
+    /// The reservation of the one request that may exceed the capacity, or 0 if there is none.
+    borrowed_bytes: AtomicU64,
 }
 
 impl Pool {
@@ -29,7 +29,7 @@ impl Pool {
             name,
             capacity_bytes,
             used_bytes: AtomicU64::new(0),
-            has_borrower: AtomicBool::new(false),
+            borrowed_bytes: AtomicU64::new(0),
         }
     }
 
@@ -69,25 +69,44 @@ impl Reservation {
         let has_grown = self.pool.used_bytes.fetch_update(Relaxed, Relaxed, add).is_ok();
         if has_grown {
             self.bytes += more;
+            if self.is_borrower {
+                self.pool.borrowed_bytes.store(self.bytes.max(1), Relaxed);
+            }
         }
         has_grown
     }
 
     fn try_become_borrower(&mut self) -> bool {
-        self.is_borrower = self.is_borrower || !self.pool.has_borrower.swap(true, Relaxed);
+        let claim = || {
+            self.pool
+                .borrowed_bytes
+                .compare_exchange(0, self.bytes.max(1), Relaxed, Relaxed)
+        };
+        self.is_borrower = self.is_borrower || claim().is_ok();
         self.is_borrower
+    }
+
+    /// Also lets another request borrow.
+    pub(crate) fn shrink_to(&mut self, bytes: u64) {
+        if self.bytes > bytes {
+            self.pool.used_bytes.fetch_sub(self.bytes - bytes, Relaxed);
+            self.bytes = bytes;
+        }
+        if std::mem::take(&mut self.is_borrower) {
+            self.pool.borrowed_bytes.store(0, Relaxed);
+        }
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        if self.bytes > 0 {
-            self.pool.used_bytes.fetch_sub(self.bytes, Relaxed);
-        }
-        if self.is_borrower {
-            self.pool.has_borrower.store(false, Relaxed);
-        }
+        self.shrink_to(0);
     }
+}
+
+/// The size of a cache that gets this percentage of the process's share for caches.
+pub fn cache_bytes(percent: u64) -> usize {
+    (Budget::of_process().shares.caches / 100 * percent) as usize
 }
 
 /// The shares of a limit, and how much of them is in use. Shards in one process have one budget.
@@ -95,6 +114,8 @@ impl Drop for Reservation {
 pub struct Budget {
     pub shares: Shares,
     pub buffers: Pool,
+    /// The estimated size of the state, to which each shard adds its own.
+    pub state_bytes: AtomicU64,
     small: [Pool; 2],
     large: [Pool; 2],
     /// The part of the heap that belongs to large requests.
@@ -114,6 +135,7 @@ impl Budget {
             ],
             measured_bytes: AtomicI64::new(0),
             refusals: AtomicU64::new(0),
+            state_bytes: AtomicU64::new(0),
         }
     }
 
@@ -124,11 +146,18 @@ impl Budget {
 
     /// The budget of this process. A process that has installed none gets that of a large machine.
     pub fn of_process() -> &'static Self {
-        PROCESS.get_or_init(|| Self::new(Shares::new(1 << 40, 16)))
+        static LARGE: LazyLock<Budget> = LazyLock::new(|| Budget::new(Shares::new(1 << 40, 16)));
+        PROCESS.get().unwrap_or_else(|| &LARGE)
     }
 
     pub fn pools(&self) -> impl Iterator<Item = &Pool> {
         self.large.iter().chain(&self.small).chain([&self.buffers])
+    }
+
+    /// How full the state's share is. A heap that is fuller than that, for whatever reason, counts instead.
+    pub fn state_percent(&self) -> u64 {
+        let of_share = self.state_bytes.load(Relaxed) * 100 / self.shares.state.max(1);
+        of_share.max(self.lasting_bytes() * 100 / self.shares.usable().max(1))
     }
 
     /// The number of requests that were stopped for lack of memory.
@@ -172,9 +201,13 @@ impl Budget {
         if bytes > available_bytes {
             return Err(Refusal::TooLarge { available_bytes });
         }
-        let with_borrowing = unused.saturating_sub(of_other_class.max(set_aside));
-        let has_grown = reservation.try_grow(bytes, capacity)
-            || reservation.try_become_borrower() && reservation.try_grow(bytes, with_borrowing);
+        let pool_bytes_max = unused.saturating_sub(of_other_class.max(set_aside)).max(capacity);
+        // Half of a scarce pool is left to the borrower.
+        let of_others_max = capacity.min(pool_bytes_max / 2);
+        let without_borrowing = of_others_max + reservation.pool.borrowed_bytes.load(Relaxed);
+        let has_grown = reservation.try_grow(bytes, without_borrowing.min(pool_bytes_max))
+            || reservation.try_become_borrower()
+                && (bytes <= reservation.bytes || reservation.try_grow(bytes, pool_bytes_max));
         has_grown.then_some(()).ok_or(Refusal::Busy)
     }
 }

@@ -31,11 +31,11 @@ impl Shares {
         let requests = (limit / 8).min(cores * 192 * MIB);
         let small_requests = (limit / 64).min(cores * 64 * MIB);
         let buffers = (limit / 64).min(cores * 32 * MIB);
-        let (caches, monitoring) = (limit / 10, limit / 8);
+        let (caches, monitoring) = (limit / 10, limit / 4);
         let assigned = payments + requests + 2 * small_requests + buffers + caches + monitoring;
         Self {
             limit,
-            state: usable_bytes(limit).saturating_sub(assigned).max(limit / 16),
+            state: usable_bytes(limit).saturating_sub(assigned).max(limit / 10),
             caches,
             monitoring,
             payments,

@@ -13,7 +13,7 @@ mod process;
 
 pub use caches::Cache;
 pub use durations::DurationHistogram;
-pub use log_lines::{LogLevel, count_log_line};
+pub use log_lines::{LogLevel, count_dropped_log_line, count_log_line};
 pub use process::process_start_time;
 
 use std::fmt::{Display, Write};

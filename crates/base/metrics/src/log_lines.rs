@@ -23,6 +23,13 @@ const LEVELS: [(LogLevel, &str); 5] = [
 
 static LINE_COUNTS: [AtomicU64; 5] = [const { AtomicU64::new(0) }; 5];
 
+static DROPPED_LINES: AtomicU64 = AtomicU64::new(0);
+
+/// Counts a log line that could not be written.
+pub fn count_dropped_log_line() {
+    DROPPED_LINES.fetch_add(1, Ordering::Relaxed);
+}
+
 /// Counts one written log line.
 pub fn count_log_line(level: LogLevel) {
     LINE_COUNTS[level as usize].fetch_add(1, Ordering::Relaxed);
@@ -30,6 +37,11 @@ pub fn count_log_line(level: LogLevel) {
 
 impl Exposition {
     pub(crate) fn write_log_line_counts(&mut self) {
+        self.counter(
+            "shanraq_log_lines_dropped_total",
+            "Log lines that could not be written.",
+        )
+        .value(DROPPED_LINES.load(Ordering::Relaxed));
         let mut lines = self.counter("shanraq_log_lines_total", "Lines that this process has logged.");
         for (level, name) in LEVELS {
             lines.labelled(

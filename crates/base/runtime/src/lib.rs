@@ -4,6 +4,7 @@ pub mod causes;
 pub mod log;
 pub mod log_config;
 mod log_ecs;
+mod log_output;
 pub mod request_context;
 pub mod signals;
 pub mod tasks;

@@ -43,7 +43,7 @@ pub fn start(config: &LogConfig, service: &'static str) -> Result<LogLevelHandle
     let filter = env_filter(&config.level)?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(std::io::stderr);
+        .with_writer(|| crate::log_output::LogOutput);
     let (reload, init_result): (ReloadFilter, _) = match config.format()? {
         LogFormat::Ecs => {
             let builder = builder

@@ -1,4 +1,4 @@
-//! Reacts to SIGTERM and SIGINT.
+//! Reacts to SIGTERM, SIGINT and SIGHUP.
 
 use anyhow::Result;
 use std::future::Future;
@@ -18,6 +18,14 @@ pub fn stop_signal() -> Result<impl Future<Output = ()> + Send> {
         }
         tracing::info!("stopping");
     })
+}
+
+/// Keeps SIGHUP from ending the process, even before anything listens for it.
+pub fn survive_hangups() -> Result<()> {
+    let runtime = Builder::new_current_thread().enable_io().build()?;
+    let _runtime_guard = runtime.enter();
+    // Tokio never removes a signal handler.
+    Ok(signal(SignalKind::hangup()).map(drop)?)
 }
 
 /// Calls `on_stop` on SIGTERM or SIGINT while the runtime lives. The runtime must have worker threads.

@@ -147,12 +147,13 @@ impl TlsConfig {
         for credentials in &all_credentials {
             credentials.follow_files(log_reload)?;
         }
-        if all_credentials.is_empty() {
-            return Ok(());
-        }
+
         let mut hangups = signal(SignalKind::hangup())?;
         tokio::spawn(async move {
             while hangups.recv().await.is_some() {
+                if all_credentials.is_empty() {
+                    tracing::info!("SIGHUP was received, but there are no certificates to reload");
+                }
                 for credentials in &all_credentials {
                     match credentials.refresh() {
                         Ok(true) => log_reload(Ok(())),

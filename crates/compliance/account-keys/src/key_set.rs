@@ -16,6 +16,7 @@ const TREES: usize = 1 << (64 - HEIGHT);
 const CONCURRENT_REQUESTS_MAX: usize = 8;
 /// A key that is not cached costs 56 hashes. This many fill a table of 200 MB.
 const CACHED_KEYS_MAX: usize = 3_500_000;
+const CACHED_KEY_BYTES: usize = 100;
 
 /// The keys of all accounts, except the destroyed ones.
 pub struct KeySet {
@@ -197,7 +198,7 @@ impl KeySet {
         let leaves: Vec<_> = leaves.map(|(index, leaf)| (&self.trees[index], leaf)).collect();
         let derived: BTreeMap<_, _> = accounts.into_iter().zip(Tree::derive_each(&leaves)).collect();
         let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
-        if cache.len() >= CACHED_KEYS_MAX {
+        if cache.len() >= CACHED_KEYS_MAX.min(budget::cache_bytes(25) / CACHED_KEY_BYTES) {
             // A seed is random, so this evicts a random quarter.
             let victims = random::<1>()[0] % 4;
             cache.retain(|_, seed| seed.is_some_and(|it| it[0] % 4 != victims));

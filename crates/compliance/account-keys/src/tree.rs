@@ -5,6 +5,8 @@
 //! leaf can still be derived.
 
 use batch_hash::{Digest, sha256_each};
+use spill::SpillMap;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// A tree has 2^56 leaves.
@@ -23,6 +25,14 @@ struct Subtree {
 }
 
 impl Subtree {
+    fn from_entry((key, value): ([u8; 8], Vec<u8>)) -> Self {
+        Self {
+            first_leaf: u64::from_be_bytes(key),
+            height: value[0],
+            seed: value[1..].as_chunks().0[0],
+        }
+    }
+
     fn end(&self) -> u64 {
         self.first_leaf + (1 << self.height)
     }
@@ -40,31 +50,51 @@ impl Subtree {
     }
 }
 
-/// The intact subtrees, in the order of their leaves.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Tree(Vec<Subtree>);
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct Tree {
+    /// The intact subtrees, by their first leaf. Each puncture adds dozens, so they are kept outside memory.
+    subtrees: SpillMap<8>,
+    /// Every payment asks for these.
+    punctured_leaves: BTreeSet<u64>,
+}
 
 impl Tree {
     pub(crate) fn new(seed: Seed) -> Self {
-        Self(vec![Subtree {
+        let mut tree = Self::default();
+        tree.insert(Subtree {
             first_leaf: 0,
             height: HEIGHT,
             seed,
-        }])
+        });
+        tree
     }
 
-    fn position(&self, leaf: u64) -> Option<usize> {
-        let index = self.0.partition_point(|it| it.end() <= leaf);
-        (self.0.get(index)?.first_leaf <= leaf).then_some(index)
+    fn insert(&mut self, subtree: Subtree) {
+        self.subtrees.insert(
+            subtree.first_leaf.to_be_bytes(),
+            &[&[subtree.height][..], &subtree.seed].concat(),
+        );
+    }
+
+    fn starting_in(&self, leaves: Range<u64>) -> impl DoubleEndedIterator<Item = Subtree> {
+        self.subtrees
+            .range(leaves.start.to_be_bytes(), (leaves.end - 1).to_be_bytes())
+            .map(Subtree::from_entry)
+    }
+
+    fn subtree_of(&self, leaf: u64) -> Option<Subtree> {
+        self.starting_in(0..leaf + 1)
+            .next_back()
+            .filter(|it| leaf < it.end())
     }
 
     pub(crate) fn is_punctured(&self, leaf: u64) -> bool {
-        self.position(leaf).is_none()
+        self.punctured_leaves.contains(&leaf)
     }
 
     /// The seed of each tree's leaf, unless it is punctured. The paths are hashed side by side.
     pub(crate) fn derive_each(leaves: &[(&Self, u64)]) -> Vec<Option<Seed>> {
-        let root = |&(tree, leaf): &(&Self, u64)| Some((tree.0[tree.position(leaf)?], leaf));
+        let root = |&(tree, leaf): &(&Self, u64)| Some((tree.subtree_of(leaf)?, leaf));
         let mut paths: Vec<_> = leaves.iter().map(root).collect();
         for height in (1..=HEIGHT).rev() {
             let nodes = paths.iter().flatten().filter(|(node, _)| node.height == height);
@@ -85,36 +115,39 @@ impl Tree {
 
     /// Returns false if the leaf was already punctured.
     pub(crate) fn puncture(&mut self, leaf: u64) -> bool {
-        let Some(index) = self.position(leaf) else {
+        let Some(mut node) = self.subtree_of(leaf) else {
             return false;
         };
-        let (mut node, mut siblings) = (self.0[index], Vec::new());
+        self.subtrees.remove(node.first_leaf.to_be_bytes());
+        self.punctured_leaves.insert(leaf);
+        let mut siblings = Vec::new();
         while node.height > 0 {
             let (child, sibling) = node.split(&sha256_each(&[[&node.seed, &[]]])[0], leaf);
             siblings.push(sibling);
             node = child;
         }
         siblings.sort_unstable_by_key(|it| it.first_leaf);
-        self.0.splice(index..=index, siblings);
+        siblings.into_iter().for_each(|it| self.insert(it));
         true
     }
 
     /// Whether no subtree spans both this leaf and the one before it.
     pub(crate) fn can_split_at(&self, leaf: u64) -> bool {
-        self.position(leaf)
-            .is_none_or(|index| self.0[index].first_leaf == leaf)
+        self.subtree_of(leaf).is_none_or(|it| it.first_leaf == leaf)
     }
 
     /// Joins the trees that were decoded for two adjacent ranges.
-    pub(crate) fn join(self, upper: Self) -> Self {
-        Self([self.0, upper.0].concat())
+    pub(crate) fn join(mut self, upper: Self) -> Self {
+        upper.starting_in(ALL_LEAVES).for_each(|it| self.insert(it));
+        self.punctured_leaves.extend(upper.punctured_leaves);
+        self
     }
 
     /// Appends each subtree as its height and seed, and each punctured leaf as [`HOLE`]. No subtree may span an end of
     /// the range.
     pub(crate) fn encode(&self, leaves: Range<u64>, out: &mut Vec<u8>) {
         let mut next_leaf = leaves.start;
-        for subtree in self.0.iter().filter(|it| leaves.contains(&it.first_leaf)) {
+        for subtree in self.starting_in(leaves.clone()) {
             out.extend((next_leaf..subtree.first_leaf).map(|_| HOLE));
             out.push(subtree.height);
             out.extend(subtree.seed);
@@ -125,9 +158,10 @@ impl Tree {
 
     /// Returns `None` unless the bytes describe every leaf of the range exactly once.
     pub(crate) fn decode(leaves: Range<u64>, mut bytes: &[u8]) -> Option<Self> {
-        let (mut subtrees, mut next_leaf) = (Vec::new(), leaves.start);
+        let (mut tree, mut next_leaf) = (Self::default(), leaves.start);
         while let Some((&height, rest)) = bytes.split_first() {
             if height == HOLE {
+                tree.punctured_leaves.insert(next_leaf);
                 (next_leaf, bytes) = (next_leaf + 1, rest);
                 continue;
             }
@@ -140,11 +174,11 @@ impl Tree {
                 height,
                 seed,
             };
-            subtrees.push(subtree);
+            tree.insert(subtree);
             (next_leaf, bytes) = (subtree.end(), rest);
         }
-        subtrees.shrink_to_fit();
-        (next_leaf == leaves.end).then_some(Self(subtrees))
+
+        (next_leaf == leaves.end).then_some(tree)
     }
 }
 
@@ -176,13 +210,14 @@ mod tests {
             let bytes = encoded(&tree);
             tree = Tree::decode(ALL_LEAVES, &bytes).unwrap();
             for (other_index, other) in leaves.iter().enumerate() {
+                assert_eq!(tree.is_punctured(*other), other_index <= index);
                 let expected = Tree::derive_each(&[(&intact, *other)])[0].filter(|_| other_index > index);
                 assert_eq!(Tree::derive_each(&[(&tree, *other)])[0], expected);
             }
             let descend = |node: &Subtree| {
                 (node.height > 0).then(|| node.split(&sha256_each(&[[&node.seed, &[]]])[0], *leaf).0)
             };
-            for node in std::iter::successors(Some(intact.0[0]), descend) {
+            for node in std::iter::successors(intact.subtree_of(0), descend) {
                 assert!(!bytes.windows(16).any(|it| it == node.seed));
             }
         }

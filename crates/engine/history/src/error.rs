@@ -60,6 +60,9 @@ pub enum HistoryError {
     /// The index is full: account numbers or a file's page numbers are exhausted.
     #[error("HIS-0007: {0}")]
     Full(&'static str),
+    /// The request for which the index was read has ended, or has no memory.
+    #[error("HIS-0008: {0}")]
+    Stopped(#[from] budget::Refusal),
 }
 
 impl HistoryError {
@@ -74,6 +77,7 @@ impl HistoryError {
             Self::Inconsistent { .. } => "HIS-0005",
             Self::InvalidFilter(_) => "HIS-0006",
             Self::Full(_) => "HIS-0007",
+            Self::Stopped(_) => "HIS-0008",
         }
     }
 

@@ -246,6 +246,7 @@ impl<'v> RecordReader<'v> {
     }
 
     fn record(&mut self, number: u64) -> Result<(TimestampNs, ByteReader<'_>), HistoryError> {
+        budget::checkpoint()?;
         let holds_record =
             |page: &RecordPage| page.first_record() <= number && number - page.first_record() < page.count();
         if !self.page().is_some_and(holds_record) {

@@ -86,6 +86,16 @@ impl Node {
             "the journal's disk is full, so writes are refused",
         ));
         list.set(&problems::STORAGE_FULL, full);
+        let percent = budget::Budget::of_process().state_percent();
+        let low = || {
+            format!(
+                "its memory is {percent} % full; at 100 %, new accounts, labels, holds and scheduled transfers are refused"
+            )
+        };
+        list.set(
+            &problems::MEMORY_LOW,
+            (percent >= crate::state_size::WARNING_PERCENT).then(low),
+        );
         list.set(&problems::LAGGING, shared.write_blocker().map(str::to_owned));
         list.set(
             &problems::DATABASE_REFUSES,

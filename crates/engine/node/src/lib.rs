@@ -48,6 +48,7 @@ mod shared;
 mod shares;
 mod snapshots;
 mod staged_checkpoint;
+mod state_size;
 mod threads;
 mod throttle;
 mod trial_balance;

@@ -180,6 +180,9 @@ pub enum SubmitError {
         /// When to try again.
         retry_after: Duration,
     },
+    /// The request would add to a state that has filled its memory. Nothing was done.
+    #[error("the memory for accounts, holds and scheduled transfers is full")]
+    MemoryFull,
     /// The write must be stored in both regions, and the partner region is gone. Nothing was done.
     #[error("the partner region is unavailable; nothing was done")]
     PartnerUnavailable,

@@ -190,6 +190,9 @@ impl Node {
         crate::scratch_file::install(options);
         let history_options = history::Options {
             flush_rows: options.index_flush_rows,
+            flush_metadata_bytes: history::Options::default()
+                .flush_metadata_bytes
+                .min(budget::cache_bytes(10) as u64),
             ..history::Options::default()
         };
         let (seed, read_mode) = (random_u64(), ReadMode::Prefetch);

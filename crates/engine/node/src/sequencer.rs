@@ -39,6 +39,7 @@ use crate::recovery::apply_block;
 use crate::reply::ReplySender;
 use crate::shared::SharedState;
 use crate::snapshots::{SnapshotMark, SnapshotPolicy};
+use crate::state_size::{self, StateSize};
 use crate::{NodeError, NodeOptions, Preconditions, Reply, SubmitError};
 use access::{Access, ChangeResult};
 use actions::{RequestAction, action_for};
@@ -103,6 +104,7 @@ pub struct Sequencer<A: Archive> {
     account_change_heights: Vec<Height>,
     outcome_pool: OutcomePool,
     hold_ages: HoldAgeTracker,
+    state_size: StateSize,
     import_locks: ImportLocks,
     cross_shard: CrossShard,
     outages: outages::Outages,
@@ -145,6 +147,7 @@ impl<A: Archive> Sequencer<A> {
             outcome_pool: OutcomePool::default(),
             hold_ages,
             import_locks: ImportLocks::default(),
+            state_size: StateSize::default(),
             cross_shard: CrossShard::new(ShardId(options.shard)),
             outages: outages::Outages::default(),
             pins: pins::Pins::default(),
@@ -382,6 +385,13 @@ impl<A: Archive> Sequencer<A> {
         ))
     }
 
+    /// Whether the state has filled its memory, and this request would add to it.
+    pub(crate) fn lacks_memory_for(&mut self, body: &crate::RequestBody) -> Result<bool, NodeError> {
+        self.state_size.update(&self.state);
+        Ok(budget::Budget::of_process().state_percent() >= 100
+            && state_size::would_grow(&self.state, &self.history, body)?)
+    }
+
     /// The current access-control state.
     pub fn access(&self) -> &Access {
         self.state.access()
@@ -410,6 +420,7 @@ impl<A: Archive> Sequencer<A> {
                 .store(shards.open_attempts(), Ordering::Relaxed);
         }
         let ledger = self.state.ledger();
+        self.state_size.update(&self.state);
         let scheduled = ledger.scheduled_len() as u64;
         let oldest_hold_ns = self
             .hold_ages

@@ -190,6 +190,10 @@ fn process_writes(
         };
         events += write.events;
         shared.inbox.mark_dequeued(&write, instant);
+        if sequencer.lacks_memory_for(&write.request.body)? {
+            write.reply.send(Err(SubmitError::MemoryFull));
+            continue;
+        }
         sequencer.apply_write(now, instant, write)?;
         instant = clock.instant();
         sequencer.mark_applied(instant);

@@ -123,6 +123,11 @@ impl Records {
         }
         self.keys_by_time
             .insert_mut((collection, document.timestamp), key);
+        let replaced_bytes = self
+            .documents
+            .get(&(collection, key))
+            .map_or(0, |it| it.value.len());
+        self.document_bytes = self.document_bytes + document.value.len() - replaced_bytes;
         self.documents.insert_mut((collection, key), document);
     }
 
@@ -134,6 +139,12 @@ impl Records {
     pub fn document(&self, collection: Collection, key: u128) -> Option<&Document> {
         assert_ne!(collection, Collection::ImportReceipts);
         self.documents.get(&(collection, key))
+    }
+
+    /// The total length of the documents, without the import receipts.
+    #[must_use]
+    pub fn document_bytes(&self) -> usize {
+        self.document_bytes
     }
 
     /// The number of documents, without the import receipts.

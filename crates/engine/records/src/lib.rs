@@ -32,6 +32,7 @@ pub struct Records {
     documents: RedBlackTreeMapSync<(Collection, u128), Document>,
     /// The key of each document, by the time of its last change.
     keys_by_time: RedBlackTreeMapSync<(Collection, TimestampNs), u128>,
+    document_bytes: usize,
     receipts: receipts::Receipts,
     refunds: refund_table::RefundTable,
     changed_at: TimestampNs,

@@ -5,9 +5,11 @@
 
 use api::error::ApiError;
 use api::service::call::Call;
+use api::service::memory::run_within;
 use api::service::state::ApiState;
 use auth::{Action, AuthError, Caller, Gateway, QueryKey, Request, RequestKey, VisibleTransfer};
 use axum::http::StatusCode;
+use budget::Allowance;
 use history::{Filter, Order};
 use ledger::{
     Account, AccountId, AccountReply, Code, DescribeLedgerResult, EVENTS_PER_REQUEST_MAX, LedgerDescription,
@@ -131,10 +133,18 @@ impl GatewayPort {
     fn wait<T: Send + 'static>(
         &self,
         call: impl Future<Output = Result<T, AuthError>> + Send + 'static,
+        allowance: Option<Allowance>,
     ) -> Result<T, ApiError> {
         let (sender, receiver) = mpsc::channel();
-        self.runtime.spawn(async move { drop(sender.send(call.await)) });
-        Ok(receiver.recv().map_err(|_| ApiError::ResponseLost)??)
+        self.runtime.spawn(async move {
+            let call = std::pin::pin!(call);
+            drop(sender.send(match allowance {
+                Some(allowance) => run_within(&allowance, call).await,
+                None => Ok(call.await),
+            }));
+        });
+        let result = receiver.recv().map_err(|_| ApiError::ResponseLost)?;
+        Ok(result??)
     }
 
     /// Makes a call that is not bound by the request's deadline or by shutdown.
@@ -146,7 +156,7 @@ impl GatewayPort {
     where
         F: Future<Output = Result<T, AuthError>> + Send + 'static,
     {
-        self.wait(call(self.step(operation, Instant::now() + CLEANUP_TIMEOUT)))
+        self.wait(call(self.step(operation, Instant::now() + CLEANUP_TIMEOUT)), None)
     }
 
     /// Makes a call with a copy of `input`, and repeats it while the node is overloaded.
@@ -160,6 +170,7 @@ impl GatewayPort {
         F: Future<Output = Result<T, AuthError>> + Send + 'static,
     {
         loop {
+            budget::reserve(0).map_err(|refusal| self.fail(refusal.into()))?;
             let result = if *self.state.stopping.borrow() {
                 Err(ApiError::Unavailable {
                     retry_after: Duration::from_secs(1),
@@ -167,7 +178,10 @@ impl GatewayPort {
             } else if Instant::now() >= self.call.deadline {
                 Err(ApiError::DeadlineExceeded)
             } else {
-                self.wait(call(self.step(operation, self.call.deadline), input.clone()))
+                self.wait(
+                    call(self.step(operation, self.call.deadline), input.clone()),
+                    Allowance::current(),
+                )
             };
             match result {
                 Err(ApiError::Overloaded { retry_after }) => std::thread::sleep(retry_after),

@@ -51,7 +51,7 @@ pub(crate) fn document(endpoints: &[Endpoint]) -> Value {
 }
 
 /// Error statuses that every operation under `/v1` may return.
-const COMMON_ERROR_STATUSES: [u16; 5] = [400, 429, 500, 503, 504];
+const COMMON_ERROR_STATUSES: [u16; 6] = [400, 413, 429, 500, 503, 504];
 /// Error statuses of operations that need a permission.
 const AUTH_ERROR_STATUSES: [u16; 2] = [401, 403];
 /// Error statuses of operations with a request body.
@@ -183,7 +183,10 @@ const STATUS_DESCRIPTIONS: [(u16, &str); 13] = [
         "The path does not support the method; `Allow` lists the supported methods.",
     ),
     (409, "The id belongs to a transfer with different content."),
-    (413, "The body is too large."),
+    (
+        413,
+        "The body is too large, or the request needs more memory than the node has.",
+    ),
     (
         415,
         "The body's Content-Type is not one that the operation accepts.",

@@ -213,6 +213,7 @@ async fn metrics(state: ApiState, _: Call, input: Input) -> RestResult<Untyped> 
     state.write_shard_key_metrics(&mut exposition);
     state.deliveries.write_metrics(&mut exposition);
     state.metrics.write(&mut exposition);
+    api::service::memory::write_metrics(&mut exposition);
     state.config.tasks.write(&mut exposition);
     let codes: std::collections::BTreeSet<_> =
         active_problems(&state).iter().map(|it| it.kind.code).collect();

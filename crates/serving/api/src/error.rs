@@ -61,6 +61,9 @@ pub enum ApiError {
     UnsupportedMediaType,
     #[error("the body is larger than {limit_bytes} bytes")]
     BodyTooLarge { limit_bytes: usize },
+    /// The request would not fit even if it were the only one.
+    #[error("the request needs more than the {} MiB of memory that this node can give it; nothing was done. Ask for less at once, or give the node more memory", .available_bytes >> 20)]
+    NeedsTooMuchMemory { available_bytes: u64 },
     #[error("no resource exists at this path")]
     NoSuchPath,
     /// The `Allow` header lists the supported methods.
@@ -123,6 +126,10 @@ pub enum ApiError {
     /// The disk is full. Reads still work.
     #[error("storage is full; nothing was done, reads still work")]
     StorageFull { retry_after: Duration },
+    #[error(
+        "the node's memory has no room for new accounts, labels, holds or scheduled transfers; nothing was done. Other payments still work"
+    )]
+    MemoryFull,
     /// The deadline passed before the request took effect.
     #[error("the deadline passed; nothing was done")]
     DeadlineExceeded,
@@ -383,6 +390,7 @@ impl ApiError {
             Self::Invalid { .. } => problem_type("API-0001", "invalid-request", "The request is invalid", S::BAD_REQUEST, Code::InvalidArgument),
             Self::Syntax { .. } => problem_type("API-0002", "invalid-json", "The body is not valid JSON", S::BAD_REQUEST, Code::InvalidArgument),
             Self::UnsupportedMediaType | Self::UnsupportedFileType => problem_type("API-0003", "unsupported-media-type", "Unsupported media type", S::UNSUPPORTED_MEDIA_TYPE, Code::InvalidArgument),
+            Self::NeedsTooMuchMemory { .. } => problem_type("API-0080", "needs-too-much-memory", "The request needs too much memory", S::PAYLOAD_TOO_LARGE, Code::OutOfRange),
             Self::BodyTooLarge { .. } => problem_type("API-0004", "body-too-large", "The body is too large", S::PAYLOAD_TOO_LARGE, Code::OutOfRange),
             Self::NoSuchPath => problem_type("API-0005", "no-such-path", "Path not found", S::NOT_FOUND, Code::Unimplemented),
             Self::MethodNotAllowed => problem_type("API-0006", "method-not-allowed", "Method not allowed", S::METHOD_NOT_ALLOWED, Code::Unimplemented),
@@ -392,7 +400,7 @@ impl ApiError {
             Self::Unavailable { .. } | Self::NotReady(_) | Self::ShardUnavailable(_) => problem_type("API-0010", "unavailable", "Unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::PartnerUnavailable => problem_type("API-0065", "partner-unavailable", "The partner region is unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::NoRegions => problem_type("API-0066", "no-regions", "The cluster has no regions", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
-            Self::StorageFull { .. } => problem_type("API-0011", "storage-full", "Storage is full", S::SERVICE_UNAVAILABLE, Code::Unavailable),
+            Self::StorageFull { .. } | Self::MemoryFull => problem_type("API-0011", "storage-full", "Storage is full", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::DeadlineExceeded => problem_type("API-0012", "deadline-exceeded", "The deadline passed", S::GATEWAY_TIMEOUT, Code::DeadlineExceeded),
             Self::OutcomeUnknown | Self::ResponseLost => problem_type("API-0013", "outcome-unknown", "The outcome is unknown", S::GATEWAY_TIMEOUT, Code::DeadlineExceeded),
             Self::Internal => problem_type("API-0014", "fault", "Internal error", S::INTERNAL_SERVER_ERROR, Code::Internal),
@@ -479,6 +487,7 @@ impl ApiError {
             | Self::ShardUnavailable(_)
             | Self::AccountKeysUnavailable
             | Self::AwaitsReplay
+            | Self::MemoryFull
             | Self::BlockUnavailable
             | Self::ScreeningUnavailable => Some(UNHEALTHY_RETRY_AFTER),
             _ => None,

@@ -453,6 +453,26 @@ pub struct StatusView<'a> {
     rules_known: u32,
     settings: Option<AppliedSettings>,
     problems: Vec<ActiveProblem>,
+    memory: MemoryView,
+}
+
+#[derive(serde::Serialize)]
+struct MemoryView {
+    limit_bytes: Decimal,
+    allocated_bytes: Decimal,
+    reserved_bytes: Decimal,
+    state_percent: u64,
+}
+
+impl From<&budget::Budget> for MemoryView {
+    fn from(budget: &budget::Budget) -> Self {
+        Self {
+            limit_bytes: decimal64(budget.shares.limit),
+            allocated_bytes: decimal64(budget::heap::total_bytes()),
+            reserved_bytes: decimal64(budget.pools().map(budget::Pool::used_bytes).sum()),
+            state_percent: budget.state_percent(),
+        }
+    }
 }
 
 /// The settings that a node applies.
@@ -495,6 +515,7 @@ impl<'a> StatusView<'a> {
             indexed: decimal64(status.indexed_height.0),
             reason: status.unwritable_reason.clone(),
             process_id: std::process::id(),
+            memory: budget::Budget::of_process().into(),
             rules_version: status.rules_version,
             rules_known: ledger::RULES_VERSION,
             settings: settings.map(AppliedSettings::from),

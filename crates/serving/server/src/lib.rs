@@ -24,6 +24,7 @@ pub mod point_in_time;
 pub mod projection_service;
 mod region_report;
 mod region_tasks;
+mod resources;
 mod runtime_settings;
 mod shard_copy;
 mod startup;

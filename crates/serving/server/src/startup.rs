@@ -85,6 +85,7 @@ pub fn run(config: &Config, announce: impl FnOnce(SocketAddr, &Node) -> Result<(
 impl Server {
     /// Opens the journal, replays it, and starts the background tasks.
     pub fn start(config: &Config, log_level: LogLevelHandle) -> Result<Self> {
+        service::signals::survive_hangups()?;
         if !config.embeds_shards() {
             return Self::start_shard(config, config.remote_shards(), Some(log_level));
         }
@@ -103,6 +104,7 @@ impl Server {
     ) -> Result<Self> {
         let backup = config.backup_settings()?;
         let (mut tasks, mut api_config) = (TaskRunner::default(), config.api_config());
+        api_config.max_connections = crate::resources::prepare(config);
         api_config.shards = Some(shards);
         api_config.shard_marks_file = Some(config.node.directory.join("shard-marks"));
         let key_file = DataLayout::new(&config.node_options()).key_file;

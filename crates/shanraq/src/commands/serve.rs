@@ -53,7 +53,9 @@ impl ServeArgs {
 pub fn run(args: &ServeArgs) -> Result<()> {
     let config = args.configuration()?;
     server::run(&config, |address, node| {
-        announce(args.json, address, &config, node)
+        // Standard output may go to a log on a full disk.
+        let _ = announce(args.json, address, &config, node);
+        Ok(())
     })
 }
 

@@ -135,6 +135,10 @@ fn details(client: &AdminClient) -> Result<Value> {
         for field in ["role", "writer", "height"] {
             details[field] = node[field].clone();
         }
+        let mebibytes = |field: &str| Some(node["memory"][field].as_str()?.parse::<u64>().ok()? >> 20);
+        details["memory_limit_mib"] = mebibytes("limit_bytes").into();
+        details["memory_allocated_mib"] = mebibytes("allocated_bytes").into();
+        details["memory_state_percent"] = node["memory"]["state_percent"].clone();
     }
     if may("getBackups") {
         output::merge(&mut details, backup_ages(&client.get("/v1/backups")?));

@@ -57,7 +57,7 @@ impl Service {
         let tables = match cached.as_ref().filter(|it| it.revision == screening.revision) {
             Some(it) if it.privacy_revision == privacy_revision => return Ok(cached.clone()),
             Some(it) => Ok(Some(it.tables.clone())),
-            None => self.load(screening, cached.as_deref()).await,
+            None => budget::exempt(self.load(screening, cached.as_deref())).await,
         };
         self.metrics
             .cannot_screen
@@ -118,7 +118,7 @@ impl Screener {
                 tables.lookup.clone(),
                 threshold,
                 secret,
-                CACHE_BYTES,
+                CACHE_BYTES.min(budget::cache_bytes(35)),
             ),
             tables,
             extra_fields: settings

@@ -15,6 +15,8 @@ use tokio::sync::watch;
 
 /// The delay before retrying a final block that is not yet readable from the journal.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// The size of a block in the journal is known only once it has been read.
+const ASSUMED_BLOCK_BYTES: usize = 8 << 20;
 
 /// A stream of final blocks in order. Ends when the node shuts down.
 pub struct ChangeFeed {
@@ -145,11 +147,13 @@ impl ChangeFeed {
 impl BlockSources {
     /// The block at `height`; `None` if it is not available yet.
     pub(super) fn find(&self, height: Height) -> Result<Option<Arc<Block>>, ReadError> {
-        if let Some(block) = self
-            .received_cache
-            .get(height)
-            .or_else(|| self.decrypt_cached(height))
-        {
+        if let Some(block) = self.received_cache.get(height) {
+            return Ok(Some(block));
+        }
+        let encrypted = self.encrypted_cache.get(height);
+        let block_bytes = encrypted.as_ref().map_or(ASSUMED_BLOCK_BYTES, |it| it.len());
+        budget::reserve(2 * block_bytes).map_err(|_| ReadError::Unavailable)?;
+        if let Some(block) = encrypted.and_then(|it| self.decrypt_cached(&it)) {
             return Ok(Some(block));
         }
         match self.journal.get().read(height) {
@@ -165,10 +169,9 @@ impl BlockSources {
         }
     }
 
-    /// Decrypts one of this writer's own blocks; `None` if it is not cached.
-    fn decrypt_cached(&self, height: Height) -> Option<Arc<Block>> {
-        let encrypted = self.encrypted_cache.get(height)?;
-        let header = Header::decode(&encrypted).ok()?;
+    /// Decrypts one of this writer's own blocks.
+    fn decrypt_cached(&self, encrypted: &[u8]) -> Option<Arc<Block>> {
+        let header = Header::decode(encrypted).ok()?;
         let mut ciphertext = encrypted[HEADER_BYTES..].to_vec();
         let block = BlockDecryptor::new(self.keys.clone()).decrypt(&header, &mut ciphertext);
         block.ok().map(Arc::new)

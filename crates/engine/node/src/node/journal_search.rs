@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 /// A cache is emptied when it holds this many entries.
 const CACHE_ENTRIES_MAX: usize = 1 << 20;
+const CACHE_ENTRY_BYTES: usize = 128;
 /// One search for failed transfers reads at most this many events. A block counts as at least [`BLOCK_COST_EVENTS`].
 const SEARCH_EVENTS_MAX: usize = 1 << 20;
 const BLOCK_COST_EVENTS: usize = 256;
@@ -121,7 +122,9 @@ impl JournalSearch {
             .sum();
         self.events_read += events.max(BLOCK_COST_EVENTS);
         let mut cache = self.lock_cache();
-        if cache.heights.len().max(cache.authors.len()) >= CACHE_ENTRIES_MAX {
+        if cache.heights.len().max(cache.authors.len())
+            >= CACHE_ENTRIES_MAX.min(budget::cache_bytes(10) / CACHE_ENTRY_BYTES)
+        {
             *cache = SearchCache::default();
         }
         cache.heights.insert(block.timestamp, height);

@@ -284,6 +284,7 @@ pub(super) fn check_id_count(count: usize) -> Result<(), ReadError> {
 
 fn to_read_error(error: HistoryError) -> ReadError {
     match error {
+        HistoryError::Stopped(_) => ReadError::Unavailable,
         HistoryError::InvalidFilter(filter) => ReadError::Filter(filter),
         error => log_history_error(error),
     }
@@ -298,7 +299,7 @@ pub(super) fn log_history_error(error: impl std::error::Error) -> ReadError {
 pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, ReadError> {
-    tokio::task::spawn_blocking(work)
+    tokio::task::spawn_blocking(budget::inherit(work))
         .await
         .unwrap_or(Err(ReadError::Unavailable))
 }
@@ -312,6 +313,7 @@ pub async fn run_query<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, ReadError> {
     let (sender, result) = tokio::sync::oneshot::channel();
+    let work = budget::inherit(work);
     spawn_query(Box::new(move || drop(sender.send(work()))));
     result.await.unwrap_or(Err(ReadError::Unavailable))
 }

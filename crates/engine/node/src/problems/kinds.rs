@@ -154,3 +154,11 @@ pub const UNRECOVERABLE: ProblemKind = ProblemKind {
     grace_s: 0,
     remedy: "Keep the node running, and put back a copy of the file. Otherwise follow docs/runbooks/problems.md.",
 };
+
+pub const MEMORY_LOW: ProblemKind = ProblemKind {
+    code: "NOD-0054",
+    title: "the state is outgrowing the node's memory",
+    effect: Reported,
+    grace_s: 0,
+    remedy: "Give the node more memory, or add a shard in a process of its own; see docs/reference/limits.md.",
+};

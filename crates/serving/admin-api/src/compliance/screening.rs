@@ -192,10 +192,13 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     let is_dry_run = params::flag("dry_run", dry_run.as_deref())?;
     let file = input.read_file(&state, &call).await?;
     let can_extend = state.gateway.can_store_extended_lists();
-    let read = state.import_workers.run(call.deadline, move || {
+    let read = state.list_workers.run(call.deadline, move || {
         read_upload(&file, name.as_deref(), can_extend)
     });
     let mut list = read.await?;
+    if !is_dry_run {
+        budget::begin_changes()?;
+    }
     // A dry run gets the same refusal, but activates no rules.
     if list.is_extended && !(is_dry_run && can_extend) {
         state.gateway.require_extended_lists(call.auth_request())?;

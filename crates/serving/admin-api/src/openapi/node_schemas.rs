@@ -63,7 +63,22 @@ pub(super) fn node_schemas() -> Vec<Field> {
         ("cause", text("What the node has observed.")),
         ("remedy", text("What to do.")),
     ];
+    let memory_fields = vec![
+        ("limit_bytes", uint64("The memory that the process may use.")),
+        ("allocated_bytes", uint64("The size of all live allocations.")),
+        ("reserved_bytes", uint64("What requests have reserved.")),
+        (
+            "state_percent",
+            uint32(
+                "How full the memory for accounts, holds and scheduled transfers is. At 100, new ones are refused.",
+            ),
+        ),
+    ];
     let optional_fields = vec![
+        (
+            "memory",
+            response_schema("The node's memory budget.", memory_fields, vec![]),
+        ),
         (
             "problems",
             array_of("ActiveProblem", "The node's active problems."),

@@ -160,7 +160,7 @@ async fn plan(state: ApiState, call: Call, input: Input<FileBody>) -> RestResult
     let values = params::parse_query(query.as_deref(), &["later", "confirm"])?;
     let upload = read_upload(&state, &call, present(&values), input).await?;
     state
-        .import_workers
+        .plan_workers
         .run(call.deadline, move || json_response(&upload.plan()?))
         .await
 }

@@ -46,6 +46,7 @@ impl Upload {
         if !self.options.confirmations.is_empty() || self.port.plan.is_some() {
             self.dry_run(file.as_mut())?;
         }
+        budget::begin_changes()?;
         self.port.check_plan(sha256.clone())?;
         let (id, started_at) = (u128::from(rand::random::<u64>()), SystemClock::wall_clock_now().0);
         let time_left = self.call.deadline.saturating_duration_since(Instant::now());

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 /// How long a client waits after [`ReadError::Unavailable`], which carries no delay of its own.
 const READ_RETRY_AFTER: Duration = Duration::from_millis(200);
+const MEMORY_RETRY_AFTER: Duration = Duration::from_secs(1);
 
 impl From<AuthError> for ApiError {
     fn from(error: AuthError) -> Self {
@@ -63,6 +64,18 @@ impl From<AuthError> for ApiError {
     }
 }
 
+impl From<budget::Refusal> for ApiError {
+    fn from(refusal: budget::Refusal) -> Self {
+        match refusal {
+            budget::Refusal::Busy => Self::Overloaded {
+                retry_after: MEMORY_RETRY_AFTER,
+            },
+            budget::Refusal::TooLarge { available_bytes } => Self::NeedsTooMuchMemory { available_bytes },
+            budget::Refusal::Cancelled => Self::DeadlineExceeded,
+        }
+    }
+}
+
 impl From<SubmitError> for ApiError {
     fn from(error: SubmitError) -> Self {
         match error {
@@ -70,6 +83,7 @@ impl From<SubmitError> for ApiError {
             SubmitError::Unavailable { retry_after } => Self::Unavailable { retry_after },
             SubmitError::StorageFull { retry_after } => Self::StorageFull { retry_after },
             SubmitError::PartnerUnavailable => Self::PartnerUnavailable,
+            SubmitError::MemoryFull => Self::MemoryFull,
             SubmitError::Expired => Self::DeadlineExceeded,
             SubmitError::Unknown => Self::OutcomeUnknown,
             SubmitError::PreconditionFailed => Self::Unavailable {
@@ -148,6 +162,9 @@ impl From<ReadError> for ApiError {
 
 impl From<&PaymentsError> for ApiError {
     fn from(error: &PaymentsError) -> Self {
+        if let Some(refusal) = budget::Allowance::current().and_then(|it| it.refusal()) {
+            return refusal.into();
+        }
         match (error, error.location()) {
             (PaymentsError::Statement(_), _) => Self::StatementRefused(error.to_string()),
             (PaymentsError::Ledger { .. }, location) | (_, location @ Some(_)) => Self::InvalidFile {

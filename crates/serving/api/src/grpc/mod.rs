@@ -7,11 +7,13 @@ mod health;
 mod imports;
 mod members;
 pub(crate) mod merged_feed;
+mod messages;
 pub(crate) mod operations;
 mod reads;
 mod reflection;
 mod schedule;
 mod submit;
+mod transport;
 
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::{Call, RequestContext};
@@ -22,6 +24,7 @@ use crate::service::state::{ApiState, check_count};
 use crate::service::timeout_headers::grpc_timeout;
 use auth::{Filtered, PaymentText, Payments, RequestKey, StatedPayment, TransferResults};
 use axum::http::HeaderMap;
+use futures::FutureExt as _;
 use ledger::{
     Account, AccountId, Amount, Code, Events, LedgerDescription, LedgerId, Posting, Side, TransactionHead,
     TransactionOutcome, TransferId,
@@ -29,6 +32,7 @@ use ledger::{
 use std::future::Future;
 use std::time::Instant;
 use tonic::{Request, Response, Status};
+use transport::Handoff;
 use wire::keys::RequestKind;
 use wire::v1::ledger_server::{Ledger, LedgerServer};
 use wire::v1::{self, posting};
@@ -41,9 +45,17 @@ pub(crate) use members::service as members_service;
 pub(crate) use reflection::routes as reflection_routes;
 
 /// Builds the service for the router.
-pub(crate) fn service(state: ApiState) -> LedgerServer<Service> {
+pub(crate) fn service(
+    state: ApiState,
+) -> impl tower::Service<
+    axum::extract::Request,
+    Response = axum::response::Response,
+    Error = std::convert::Infallible,
+    Future: Send,
+> + Clone {
     let limit = state.config.max_request_bytes;
-    LedgerServer::new(Service { state }).max_decoding_message_size(limit)
+    let server = LedgerServer::new(Service { state: state.clone() }).max_decoding_message_size(limit);
+    tower::service_fn(move |request| transport::serve(state.clone(), server.clone(), request).map(Ok))
 }
 
 /// Implements `shanraq.v1.Ledger`.
@@ -225,7 +237,7 @@ impl Ledger for Service {
         request: Request<tonic::Streaming<v1::SubmitRequest>>,
     ) -> GrpcResult<Self::SubmitStream> {
         let call = self.call_of(&request)?;
-        let requests = request.into_inner();
+        let requests = Handoff::take(request.extensions()).ok_or(ApiError::Internal)?;
         Ok(Response::new(submit::start(self.state.clone(), call, requests)))
     }
 
@@ -315,20 +327,26 @@ impl Ledger for Service {
     type FeedStream = feed::BlockStream;
 
     async fn feed(&self, request: Request<v1::FeedRequest>) -> GrpcResult<Self::FeedStream> {
-        self.handle(request, |call, request| async move {
-            let headers: &HeaderMap = request.metadata().as_ref();
-            if names_all_shards(headers) {
-                return merged_feed::start(&self.state, call, *request.get_ref(), headers);
-            }
-            let include_progress = headers.contains_key(wire::SHARD);
-            Ok(feed::start(
-                &self.state,
-                &call,
-                *request.get_ref(),
-                include_progress,
-            ))
-        })
-        .await
+        let blocks = self
+            .handle(request, |call, request| async move {
+                let headers: &HeaderMap = request.metadata().as_ref();
+                if names_all_shards(headers) {
+                    return merged_feed::start(&self.state, call, *request.get_ref(), headers);
+                }
+                let include_progress = headers.contains_key(wire::SHARD);
+                Ok(feed::start(
+                    &self.state,
+                    &call,
+                    *request.get_ref(),
+                    include_progress,
+                ))
+            })
+            .await?;
+        let mut response: Response<Self::FeedStream> = Response::new(Box::pin(futures::stream::empty()));
+        response
+            .extensions_mut()
+            .insert(Handoff::new(blocks.into_inner()));
+        Ok(response)
     }
 }
 

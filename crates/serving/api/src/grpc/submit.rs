@@ -5,6 +5,9 @@
 //! reading stops and HTTP/2 flow control applies backpressure. A rejection by the node is an ordinary reply
 //! and does not end the stream.
 
+mod intake;
+
+use super::messages::Messages;
 use super::{
     accounts_from_wire, accounts_reply, description_from_request, invalid_field, transfers_from_wire,
     transfers_reply,
@@ -19,12 +22,13 @@ use crate::service::state::ApiState;
 use crate::service::trace::TraceContext;
 use auth::{DurabilityNotes, PendingWrite, Write, WriteResult};
 use futures::Stream;
+use intake::Admitted;
 use ledger::EVENTS_PER_REQUEST_MAX;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tonic::{Status, Streaming};
+use tonic::Status;
 use wire::v1::{self, submit_reply, submit_request};
 
 /// The maximum number of in-flight requests per stream.
@@ -44,9 +48,10 @@ struct InFlight {
     audit_record: Option<PendingRecord>,
     durability: Option<Arc<DurabilityNotes>>,
     _event_permits: OwnedSemaphorePermit,
+    _memory: Option<intake::Lease>,
 }
 
-pub(super) fn start(state: ApiState, call: Call, requests: Streaming<v1::SubmitRequest>) -> ReplyStream {
+pub(super) fn start(state: ApiState, call: Call, requests: Messages) -> ReplyStream {
     let (sender, receiver) = mpsc::channel(IN_FLIGHT_REQUESTS_MAX);
     let (shared_state, operation) = (state.clone(), call.operation);
     tokio::spawn(
@@ -87,7 +92,7 @@ pub(super) fn start(state: ApiState, call: Call, requests: Streaming<v1::SubmitR
 async fn read_requests(
     state: ApiState,
     mut call: Call,
-    mut requests: Streaming<v1::SubmitRequest>,
+    mut requests: Messages,
     sender: mpsc::Sender<Result<InFlight, Status>>,
 ) {
     let event_permits = Arc::new(Semaphore::new(IN_FLIGHT_EVENTS_MAX));
@@ -96,10 +101,14 @@ async fn read_requests(
         let message = tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => return,
-            message = requests.message() => message,
+            message = intake::next(&state, &mut requests) => message,
         };
-        let request = match message {
-            Ok(Some(request)) => request,
+        let Admitted {
+            request,
+            rejection,
+            memory,
+        } = match message {
+            Ok(Some(admitted)) => admitted,
             Ok(None) => return,
             Err(status) => {
                 // The client is gone or the message is malformed. Requests that were already accepted still
@@ -149,7 +158,10 @@ async fn read_requests(
         if durability.is_some() {
             Arc::make_mut(&mut call.caller).durability.clone_from(&durability);
         }
-        let submission = submit(&state, &call, request, earlier_requests_done).await;
+        let submission = match rejection {
+            Some(error) => Err(error),
+            None => submit(&state, &call, request, earlier_requests_done).await,
+        };
         slot.send(Ok(InFlight {
             sequence,
             started_at,
@@ -158,6 +170,7 @@ async fn read_requests(
             audit_record,
             durability,
             _event_permits: permit,
+            _memory: memory,
         }));
     }
 }
@@ -176,12 +189,8 @@ async fn submit(
     request: v1::SubmitRequest,
     earlier_requests_done: impl Future<Output = ()>,
 ) -> Result<PendingWrite, ApiError> {
-    let timeout = match request.timeout_ms {
-        0 => None,
-        ms => Some(Duration::from_millis(u64::from(ms))),
-    };
     let auth_request = auth::Request {
-        deadline: state.deadline(timeout),
+        deadline: intake::deadline(state, &request),
         ..call.auth_request()
     };
     let write = match request.body {

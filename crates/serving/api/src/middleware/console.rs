@@ -7,6 +7,7 @@ use super::browser::SESSION_HEADER;
 use crate::error::ApiError;
 use crate::net::proxy_protocol::ClientAddress;
 use crate::service::call::RequestContext;
+use crate::service::receive::receive_body;
 use crate::service::trace;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -15,8 +16,13 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use connect::tls::PeerCertificate;
 use std::convert::Infallible;
+use std::time::Duration;
 use tower::ServiceExt as _;
 use tower::util::BoxCloneSyncService;
+
+/// Above the console's own limits, which it explains on a page.
+const FORM_BYTES_MAX: usize = 32 << 20;
+const FORM_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The REST API as one visitor. The console finds it among the extensions of a request.
 type LocalApi = BoxCloneSyncService<Request, Response, Infallible>;
@@ -30,6 +36,16 @@ pub(crate) async fn provide_local_api(State(api): State<Router>, mut page: Reque
         .is_some_and(|site| site == "same-origin");
     if !page.method().is_safe() && !is_own_form {
         return ApiError::Forbidden("only a page of the console may send this request").into_response();
+    }
+    if !page.method().is_safe() {
+        let receiving = receive_body(std::mem::take(page.body_mut()), FORM_BYTES_MAX);
+        match tokio::time::timeout(FORM_TIMEOUT, receiving)
+            .await
+            .unwrap_or(Err(ApiError::DeadlineExceeded))
+        {
+            Ok(form) => *page.body_mut() = form.into(),
+            Err(error) => return error.into_response(),
+        }
     }
     let mut credentials = axum::http::HeaderMap::new();
     for name in [header::AUTHORIZATION, header::COOKIE, header::HOST] {

@@ -60,6 +60,8 @@ pub struct Operation {
     pub identifies_caller: bool,
     /// Whether the operation takes time in proportion to a file. Its default timeout is the maximum one.
     pub is_long_running: bool,
+    /// Whether the request's body is a file.
+    pub takes_file: bool,
     pub rest: Option<RestBinding>,
     /// The method name in `shanraq.v1.Ledger`.
     pub grpc_method: Option<&'static str>,
@@ -85,6 +87,7 @@ impl Operation {
             required_shard: RequiredShard::First,
             changes_state: false,
             is_long_running: false,
+            takes_file: false,
             identifies_caller: !matches!(action.permission, Permission::Nothing),
             rest: None,
             grpc_method: None,

@@ -7,7 +7,7 @@ use crate::operations::{Operation, RequiredShard, RestBinding, SMALL_BODY_BYTES_
 use crate::rest::endpoint::Endpoint;
 use crate::rest::input::Input;
 use crate::rest::params;
-use crate::rest::reply::{RestResult, json_response, rendered_response};
+use crate::rest::reply::{RestResult, json_response, large_response, rendered_response};
 use crate::rest::requests::{self, Batch};
 use crate::rest::transactions::legs_and_text;
 use crate::rest::transfers::repeated_hold_state;
@@ -258,7 +258,7 @@ async fn lookup_accounts(state: ApiState, call: Call, mut input: Input<Lookup>) 
     let ids = requests::parse_ids(&body.bytes)?;
     let ids: Vec<_> = ids.into_iter().map(AccountId).collect();
     let found = state.gateway.lookup_accounts(call.auth_request(), ids).await?;
-    rendered_response(&views::account_page(state.gateway.with_labels(found)?)?)
+    large_response(move || views::account_page(state.gateway.with_labels(found)?)).await
 }
 
 async fn lookup_transfers(state: ApiState, call: Call, mut input: Input<Lookup>) -> RestResult<TransferPage> {
@@ -272,14 +272,16 @@ async fn lookup_transfers(state: ApiState, call: Call, mut input: Input<Lookup>)
     let applied_ids: HashSet<TransferId> = found.items.iter().map(|it| it.transfer.id).collect();
     let missing_ids: Vec<TransferId> = ids.into_iter().filter(|id| !applied_ids.contains(id)).collect();
     let scheduled = state.gateway.due_times(call.auth_request(), &missing_ids).await?;
-    let mut page = views::transfer_page(
-        state
-            .gateway
-            .with_payment_facts(call.auth_request(), found)
-            .await?,
-    )?;
-    page.scheduled = scheduled.iter().map(|(id, _)| Decimal(id.0)).collect();
-    rendered_response(&page)
+    let found = state
+        .gateway
+        .with_payment_facts(call.auth_request(), found)
+        .await?;
+    large_response(move || {
+        let mut page = views::transfer_page(found)?;
+        page.scheduled = scheduled.iter().map(|(id, _)| Decimal(id.0)).collect();
+        Ok(page)
+    })
+    .await
 }
 
 async fn query_accounts(
@@ -290,7 +292,7 @@ async fn query_accounts(
     let body = input.read(&state, &call).await?;
     let filter = requests::parse_filter(&body.bytes, Kind::Accounts)?;
     let found = state.gateway.query_accounts(call.auth_request(), filter).await?;
-    rendered_response(&views::account_page(state.gateway.with_labels(found)?)?)
+    large_response(move || views::account_page(state.gateway.with_labels(found)?)).await
 }
 
 async fn query_transfers(
@@ -308,7 +310,7 @@ async fn query_transfers(
         .gateway
         .with_payment_facts(call.auth_request(), page)
         .await?;
-    rendered_response(&views::transfer_page(page)?)
+    large_response(move || views::transfer_page(page)).await
 }
 
 async fn get_account(state: ApiState, call: Call, input: Input) -> RestResult<StoredAccount> {
@@ -331,7 +333,7 @@ async fn get_transaction(state: ApiState, call: Call, input: Input) -> RestResul
         .gateway
         .with_payment_facts(call.auth_request(), legs)
         .await?;
-    rendered_response(&views::transaction(id, legs)?)
+    large_response(move || views::transaction(id, legs)).await
 }
 
 async fn account_transfers(state: ApiState, call: Call, input: Input) -> RestResult<TransferPage> {
@@ -350,7 +352,7 @@ async fn account_transfers(state: ApiState, call: Call, input: Input) -> RestRes
         .gateway
         .with_payment_facts(call.auth_request(), page)
         .await?;
-    rendered_response(&views::transfer_page(page)?)
+    large_response(move || views::transfer_page(page)).await
 }
 
 async fn account_balance(state: ApiState, call: Call, input: Input) -> RestResult<Balance> {

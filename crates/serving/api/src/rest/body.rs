@@ -6,10 +6,13 @@
 
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::number::{parse_decimal, parse_id};
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::fmt;
+
+/// No array or object is stored beyond this many items. The limits of the operations are far lower.
+const ITEMS_MAX: usize = 250_000;
 
 /// The location of a value in the body. It is rendered as a JSON pointer only on error.
 #[derive(Clone, Copy)]
@@ -116,8 +119,7 @@ impl<'a> Value<'a> {
         if self.first_byte() != b'{' {
             return Err(path.invalid("must be an object"));
         }
-        let Fields(fields) = serde_json::from_str(self.text())
-            .map_err(|error| path.invalid(format!("has a malformed name: {}", without_position(&error))))?;
+        let Fields(fields) = serde_json::from_str(self.text()).map_err(|error| object_error(path, &error))?;
         for (name, value) in fields {
             let slot = known_fields
                 .iter()
@@ -135,8 +137,7 @@ impl<'a> Value<'a> {
         if self.first_byte() != b'{' {
             return Err(path.invalid("must be an object"));
         }
-        let Fields(fields) = serde_json::from_str(self.text())
-            .map_err(|error| path.invalid(format!("has a malformed name: {}", without_position(&error))))?;
+        let Fields(fields) = serde_json::from_str(self.text()).map_err(|error| object_error(path, &error))?;
         Ok(fields
             .into_iter()
             .map(|(name, value)| (name, Value(value)))
@@ -156,9 +157,9 @@ impl<'a> Value<'a> {
         if self.first_byte() != b'[' {
             return Err(path.invalid("must be an array"));
         }
-        let raw: Vec<&'a RawValue> =
-            serde_json::from_str(self.text()).map_err(|_| path.invalid("must be an array"))?;
-        Ok(raw.into_iter().map(Value).collect())
+        let Elements(elements) =
+            serde_json::from_str(self.text()).map_err(|error| path.invalid(without_position(&error)))?;
+        Ok(elements)
     }
 
     pub fn string(self, path: &Path<'_>) -> Result<Cow<'a, str>, ApiError> {
@@ -274,6 +275,46 @@ fn parse_amount(text: &str) -> Result<u128, String> {
     })
 }
 
+fn check_room<E: serde::de::Error>(item_count: usize) -> Result<(), E> {
+    match item_count < ITEMS_MAX {
+        true => Ok(()),
+        false => Err(E::custom(format!("has too many items: more than {ITEMS_MAX}"))),
+    }
+}
+
+fn object_error(path: &Path<'_>, error: &serde_json::Error) -> ApiError {
+    let prefix = if error.is_data() {
+        ""
+    } else {
+        "has a malformed name: "
+    };
+    path.invalid(format!("{prefix}{}", without_position(error)))
+}
+
+struct Elements<'a>(Vec<Value<'a>>);
+
+impl<'de> Deserialize<'de> for Elements<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Self(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for Elements<'de> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut elements: A) -> Result<Self, A::Error> {
+        while let Some(element) = elements.next_element()? {
+            check_room(self.0.len())?;
+            self.0.push(Value(element));
+        }
+        Ok(self)
+    }
+}
+
 /// The members of an object in document order, including duplicates.
 struct Fields<'a>(Vec<(Cow<'a, str>, &'a RawValue)>);
 
@@ -290,6 +331,7 @@ impl<'de> Deserialize<'de> for Fields<'de> {
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
                 let mut fields = Vec::with_capacity(8);
                 while let Some((FieldName(name), value)) = map.next_entry()? {
+                    check_room(fields.len())?;
                     fields.push((name, value));
                 }
                 Ok(Fields(fields))

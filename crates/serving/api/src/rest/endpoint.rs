@@ -73,7 +73,10 @@ impl Operation {
         F: Future<Output = RestResult<T>> + Send + 'static,
     {
         Endpoint {
-            operation: self,
+            operation: Self {
+                takes_file: matches!(B::KIND, RequestKind::File),
+                ..self
+            },
             request: B::KIND,
             response,
             handler: Box::new(move |state, call, input| {

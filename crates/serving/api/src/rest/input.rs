@@ -4,17 +4,16 @@ use super::deserializer::{from_body, from_body_with_nulls};
 use super::params;
 use crate::error::ApiError;
 use crate::service::call::Call;
+use crate::service::receive::receive_body;
 use crate::service::stages::{self, Stage};
 use crate::service::state::ApiState;
-use crate::service::workers::RETRY_AFTER;
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, Bytes};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri};
-use futures::StreamExt as _;
+
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// Adds a type's schema to the generator, and returns a reference to it.
 pub type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
@@ -108,59 +107,15 @@ impl Input<FileBody> {
         receive(state, call, &mut self.body).await
     }
 
-    /// Like [`Self::read_file`], but one file at a time may exceed the node's general limit, up to the operation's.
-    pub async fn read_large_file(&mut self, state: &ApiState, call: &Call) -> Result<LargeFile, ApiError> {
+    /// Like [`Self::read_file`], but the file may exceed the node's general limit, up to the operation's.
+    pub async fn read_large_file(&mut self, state: &ApiState, call: &Call) -> Result<Bytes, ApiError> {
         if !params::is_file(&self.headers) {
             return Err(ApiError::UnsupportedFileType);
         }
         let operation_limit = call.operation.rest.as_ref().and_then(|rest| rest.body_bytes_max);
         let limit_bytes = operation_limit.unwrap_or(state.config.max_request_bytes);
-        let receiving = receive_large(state, std::mem::take(&mut self.body), limit_bytes);
-        let received = tokio::time::timeout_at(call.deadline.into(), receiving).await;
-        stages::record_until_now(Stage::Receive);
-        received.map_err(|_| ApiError::DeadlineExceeded)?
+        receive_up_to(limit_bytes, call, &mut self.body).await
     }
-}
-
-/// A file in memory. If it exceeds the general request size, no other such file is accepted until it is dropped.
-#[derive(Default)]
-pub struct LargeFile {
-    bytes: Vec<u8>,
-    permit: Option<OwnedSemaphorePermit>,
-}
-
-impl AsRef<[u8]> for LargeFile {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-/// Never waits for the permit, because an unread body would fill the window of a connection that a follower shares among clients.
-/// A body that gets no permit is read and discarded, so that its sender can receive the refusal.
-async fn receive_large(state: &ApiState, body: Body, limit_bytes: usize) -> Result<LargeFile, ApiError> {
-    let (mut chunks, mut file) = (body.into_data_stream(), LargeFile::default());
-    let (mut length, mut is_refused) = (0, false);
-    while let Some(chunk) = chunks.next().await {
-        // If the connection broke, the response is never read.
-        let chunk = chunk.map_err(|_| ApiError::BodyTooLarge { limit_bytes })?;
-        length += chunk.len();
-        if length > limit_bytes {
-            return Err(ApiError::BodyTooLarge { limit_bytes });
-        }
-        if length > state.config.max_request_bytes && file.permit.is_none() && !is_refused {
-            file.permit = state.large_upload.clone().try_acquire_owned().ok();
-            is_refused = file.permit.is_none();
-        }
-        if !is_refused {
-            file.bytes.extend_from_slice(&chunk);
-        }
-    }
-    if is_refused {
-        return Err(ApiError::Overloaded {
-            retry_after: RETRY_AFTER,
-        });
-    }
-    Ok(file)
 }
 
 impl<B: DeserializeOwned> JsonBody<B> {
@@ -190,11 +145,15 @@ async fn receive(state: &ApiState, call: &Call, body: &mut Body) -> Result<Bytes
         .config
         .max_request_bytes
         .min(operation_limit.unwrap_or(usize::MAX));
-    let received =
-        tokio::time::timeout_at(call.deadline.into(), to_bytes(std::mem::take(body), limit_bytes)).await;
+    receive_up_to(limit_bytes, call, body).await
+}
+
+async fn receive_up_to(limit_bytes: usize, call: &Call, body: &mut Body) -> Result<Bytes, ApiError> {
+    let received = tokio::time::timeout_at(
+        call.deadline.into(),
+        receive_body(std::mem::take(body), limit_bytes),
+    )
+    .await;
     stages::record_until_now(Stage::Receive);
-    // Either the body is too large or the connection broke. In the second case the response is never read anyway.
-    received
-        .map_err(|_| ApiError::DeadlineExceeded)?
-        .map_err(|_| ApiError::BodyTooLarge { limit_bytes })
+    received.map_err(|_| ApiError::DeadlineExceeded)?
 }

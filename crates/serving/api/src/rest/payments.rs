@@ -8,7 +8,7 @@ use crate::rest::body::Path as BodyPath;
 use crate::rest::endpoint::Endpoint;
 use crate::rest::input::Input;
 use crate::rest::params;
-use crate::rest::reply::{RestResult, rendered_response};
+use crate::rest::reply::{RestResult, large_response};
 use crate::service::call::Call;
 use crate::service::page::{self, Kind};
 use crate::service::reference::check_reference;
@@ -88,10 +88,13 @@ async fn get_payment(state: ApiState, call: Call, input: Input) -> RestResult<Pa
         false => None,
     };
     let payment = state.gateway.payment(call.auth_request(), id).await?;
-    rendered_response(&Payment {
-        booked_by,
-        ..payment_view(payment.into_inner())?
+    large_response(move || {
+        Ok(Payment {
+            booked_by,
+            ..payment_view(payment.into_inner())?
+        })
     })
+    .await
 }
 
 fn parse_query(query: QueryPayments) -> Result<PaymentQuery, ApiError> {
@@ -155,13 +158,16 @@ async fn query_payments(
         Some(auth::PageToken::Time(reached)) if found.items.len() < query.limit => Some(Uint64(reached.0)),
         _ => None,
     };
-    rendered_response(&PaymentPage {
-        payments: found
-            .items
-            .into_iter()
-            .map(payment_view)
-            .collect::<Result<_, _>>()?,
-        searched_back_to,
-        next_page: found.next.map(|after| page::format_token(Kind::Transfers, after)),
+    large_response(move || {
+        Ok(PaymentPage {
+            payments: found
+                .items
+                .into_iter()
+                .map(payment_view)
+                .collect::<Result<_, _>>()?,
+            searched_back_to,
+            next_page: found.next.map(|after| page::format_token(Kind::Transfers, after)),
+        })
     })
+    .await
 }

@@ -1,6 +1,9 @@
 //! What a handler returns: an HTTP response that carries the type of its body.
 
 use crate::error::ApiError;
+use crate::service::memory::is_request_large;
+use crate::service::receive::spool_error;
+use crate::service::spool::{Spool, Spooled};
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::Response;
@@ -48,8 +51,20 @@ pub fn json_response<T: Serialize>(value: &T) -> RestResult<T> {
 
 /// Serializes a view that has the form of a `T` without being one. Only tests check that the two agree.
 pub fn rendered_response<T>(view: &impl Serialize) -> RestResult<T> {
-    let body = serde_json::to_vec(view).map_err(serialization_error)?;
-    Ok(with_content_type(Body::from(body), "application/json"))
+    let mut body = Spool::default();
+    serde_json::to_writer(&mut body, view).map_err(|error| spool_error(error.into()))?;
+    Ok(Reply::new(spooled_json(body)))
+}
+
+/// Like [`rendered_response`], for a view that can be large. A large one is built and serialized below commit priority.
+pub async fn large_response<T: 'static, V: Serialize>(
+    view: impl FnOnce() -> Result<V, ApiError> + Send + 'static,
+) -> RestResult<T> {
+    let render = || rendered_response(&view()?);
+    match is_request_large() {
+        true => node::run_query(|| Ok(render())).await?,
+        false => render(),
+    }
 }
 
 /// Wraps a body that is already encoded.
@@ -65,7 +80,11 @@ fn build_response(body: Body, content_type: &'static str) -> Response {
     response
 }
 
-fn serialization_error(error: serde_json::Error) -> ApiError {
-    tracing::error!(%error, "failed to serialize a response as JSON");
-    ApiError::Internal
+fn spooled_json(body: Spool) -> Response {
+    let is_chunked = body.is_chunked();
+    let mut response = build_response(body.into_body(), "application/json");
+    if is_chunked {
+        response.extensions_mut().insert(Spooled);
+    }
+    response
 }

@@ -35,7 +35,7 @@ use tokio::sync::{Semaphore, watch};
 use tower::ServiceExt as _;
 
 /// HTTP/2 flow control: a whole request of 8,190 transfers fits in a stream's window, and several fit in a
-/// connection's.
+/// connection's. A node with less than 16 GiB has smaller windows.
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 const FRAME_BYTES_MAX: u32 = 1 << 20;
@@ -237,6 +237,9 @@ async fn reject_plaintext(request: Request) -> Response {
 }
 
 fn http_builder(head_timeout: Duration) -> Builder<TokioExecutor> {
+    // A stream that waits keeps its window's worth of memory.
+    let stream_window =
+        (budget::Budget::of_process().shares.limit / 2_048).clamp(1 << 16, STREAM_WINDOW_BYTES.into()) as u32;
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -245,8 +248,8 @@ fn http_builder(head_timeout: Duration) -> Builder<TokioExecutor> {
     builder
         .http2()
         .timer(TokioTimer::new())
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .initial_stream_window_size(stream_window)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES.min(4 * stream_window))
         .max_frame_size(FRAME_BYTES_MAX)
         .max_concurrent_streams(STREAMS_MAX)
         .keep_alive_interval(HTTP2_KEEP_ALIVE)

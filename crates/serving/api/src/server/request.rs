@@ -3,7 +3,7 @@
 
 use crate::error::{ApiError, ErrorCode, error_response, is_grpc};
 use crate::grpc;
-use crate::middleware::body_deadline::with_deadline;
+use crate::middleware::memory::RequestAllowance;
 use crate::middleware::{browser, cross_site};
 use crate::net::proxy_protocol::ClientAddress;
 use crate::operations::Operation;
@@ -11,10 +11,10 @@ use crate::service::audit_record::PendingRecord;
 use crate::service::call::RequestContext;
 use crate::service::cluster::ForwardedTo;
 use crate::service::completion::CompletedRequest;
+use crate::service::memory::run_within;
 use crate::service::metrics::Protocol;
 use crate::service::stages::{RemoteStages, Stage, Stages};
 use crate::service::state::ApiState;
-use crate::service::timeout_headers::grpc_timeout;
 use crate::service::trace::{TraceContext, TraceId};
 use auth::{ListenerKind, Permission};
 use axum::extract::{MatchedPath, Request, State};
@@ -23,7 +23,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use connect::tls::PeerCertificate;
 use std::borrow::Cow;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -127,6 +127,20 @@ fn finish_record(record: PendingRecord, response: &Response, is_stream: bool, li
     }
 }
 
+async fn within_budget(
+    allowance: Option<RequestAllowance>,
+    handler: Pin<&mut impl Future<Output = Response>>,
+) -> Result<Response, ApiError> {
+    let Some(allowance) = allowance else {
+        return Ok(handler.await);
+    };
+    let response = run_within(&allowance.0, handler).await?;
+    match allowance.is_held_by(&response) {
+        true => Box::pin(allowance.spool(response)).await,
+        false => Ok(response),
+    }
+}
+
 /// Middleware for every request: admits the caller, then records the audit record, metrics, stage timings and trace headers.
 pub(super) async fn request_middleware(
     State((state, listener_kind)): State<(ApiState, ListenerKind)>,
@@ -158,18 +172,15 @@ pub(super) async fn request_middleware(
         Ok(request_context) => {
             let log_context = request_context.log_context();
             is_forwarded = request_context.caller.is_forwarded;
-            if is_grpc && operation.is_some_and(|it| !it.is_stream()) {
-                let timeout = grpc_timeout(request.headers()).unwrap_or_default();
-                let deadline = state.deadline(timeout).into();
-                request = request.map(|body| with_deadline(body, deadline));
-            }
+            let allowance = RequestAllowance::of(operation, &request);
             request.extensions_mut().insert(request_context);
             // Each scope would otherwise hold two copies of the future.
             let routed = pin!(state.route_to_shard(request, next));
-            let timed = pin!(stages.scope(routed));
+            let measured = pin!(within_budget(allowance, routed));
+            let timed = pin!(stages.scope(measured));
             let response;
             (response, stages) = log_context.scope(timed).await;
-            response
+            response.unwrap_or_else(|error| error_response(error, is_grpc))
         }
         Err(error) => error_response(error, is_grpc),
     };

@@ -27,6 +27,9 @@ impl RequestContext {
 
     /// Converts the context to a call with this deadline.
     pub(crate) fn into_call(self, deadline: Instant) -> Result<Call, ApiError> {
+        if let Some(allowance) = budget::Allowance::current() {
+            allowance.set_deadline(deadline);
+        }
         Ok(Call {
             operation: self.operation.ok_or(ApiError::Internal)?,
             caller: self.caller,

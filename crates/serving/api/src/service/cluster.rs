@@ -188,6 +188,12 @@ impl Cluster {
 
 /// Replaces the headers of a client's request with those that another node needs.
 pub(crate) fn prepare_forwarding(headers: &mut HeaderMap, gateway: &Gateway, context: &RequestContext) {
+    if let Some(allowance) = budget::Allowance::current()
+        && context.operation.is_none_or(|it| it.changes_state)
+    {
+        // From here on, only the other node can say that nothing was done.
+        allowance.set_phase(budget::Phase::Changing);
+    }
     // These headers describe the client's connection, not the request.
     for name in [
         header::CONNECTION,

@@ -22,7 +22,7 @@ use std::time::Instant;
 use storage::Derived;
 use tower::ServiceExt as _;
 
-pub(super) const READ_PATH: &str = "/shanraq.shards.v1/read";
+pub(crate) const READ_PATH: &str = "/shanraq.shards.v1/read";
 pub(super) const WRITE_PATH: &str = "/shanraq.shards.v1/write";
 pub(super) const HEALTH_PATH: &str = "/shanraq.shards.v1/health";
 pub(crate) const REPORT_PATH: &str = "/shanraq.shards.v1/report";

@@ -48,13 +48,14 @@ pub struct ApiServices {
     pub(crate) health_cache: Arc<HealthCache>,
     /// Logs and traces completed requests.
     pub observer: Arc<RequestObserver>,
-    /// For payment files. An upload may wait for another's locks, so statements have their own workers.
+    /// Each kind of job has workers of its own, so that none can block another.
     pub import_workers: Workers,
+    pub plan_workers: Workers,
+    pub list_workers: Workers,
     pub statement_workers: Workers,
     /// An import of statements may need gigabytes, so one runs at a time.
     pub reconciliation_worker: Workers,
-    /// Held for the one file in memory that may exceed the general request size.
-    pub large_upload: Arc<tokio::sync::Semaphore>,
+
     pub deliveries: Deliveries,
     /// Becomes true when the listener stops, which ends long-lived streams.
     pub stopping: watch::Receiver<bool>,

@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const RUNNING_MAX: usize = 2;
 /// Includes the running jobs. It bounds the memory that waiting files occupy.
 const ADMITTED_MAX: usize = 16;
-pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(2);
+const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// The queue of one kind of job. Clones share it.
 #[derive(Clone)]
@@ -51,8 +51,8 @@ impl Workers {
         })
     }
 
-    /// Waits for a free worker until `deadline`, and runs the job on it. A job that has started runs to its
-    /// end, even if the client disconnects.
+    /// Waits for a free worker until `deadline`, and runs the job on it. The job's checkpoints stop it when
+    /// its request ends, unless it has begun to make changes.
     pub async fn run<T: Send + 'static>(
         &self,
         deadline: Instant,

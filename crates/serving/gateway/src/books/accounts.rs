@@ -8,8 +8,9 @@ use policy::{Event, Flags, Party};
 use std::sync::{PoisonError, RwLock};
 use std::time::Instant;
 
-/// The cache is emptied when it holds this many accounts, which take about 100 MB.
+/// The cache is emptied when it holds this many accounts, or fills its part of the memory budget.
 const CACHED_ACCOUNTS_MAX: usize = 1 << 20;
+const CACHED_ACCOUNT_BYTES: usize = 200;
 
 /// What policies can see of an account.
 #[derive(Clone, Copy, Debug)]
@@ -102,7 +103,7 @@ impl Gateway {
             .0
             .write()
             .unwrap_or_else(PoisonError::into_inner);
-        if cache.len() >= CACHED_ACCOUNTS_MAX {
+        if cache.len() >= CACHED_ACCOUNTS_MAX.min(budget::cache_bytes(15) / CACHED_ACCOUNT_BYTES) {
             cache.clear();
         }
         cache.extend(found);

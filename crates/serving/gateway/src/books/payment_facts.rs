@@ -87,6 +87,7 @@ impl Gateway {
         let former_names = self.former_names(holders.keys(), rows)?;
         let mut wanted = BTreeSet::new();
         for row in rows.iter_mut() {
+            budget::pause().await;
             let facts = self.facts_of(row, &ancestry, &holders, &former_names);
             for (id, party) in account_ids(&row.transfer)
                 .into_iter()

@@ -189,8 +189,10 @@ pub struct NodeConfig {
     /// Rows that the history index buffers in memory before flushing. Default: 131,072.
     pub index_flush_rows: u32,
     /// Memory for the newest blocks, which followers and the change feed read. Default: 1/256 of the available memory,
-    /// from 32 MiB to 1 GiB.
+    /// from 32 MiB to 1 GiB, but at most 1/64.
     pub block_cache_bytes: Option<usize>,
+    /// Lowers the memory that the process divides among its state, caches and requests. Default: all that it may use.
+    pub memory_bytes_max: Option<u64>,
     /// Writes are rejected while free disk space is below this, in bytes. Default: 256 MiB.
     pub disk_reserve_bytes: u64,
     /// The size of a local journal's new segment files, in bytes. Default: 64 MiB.
@@ -235,6 +237,7 @@ impl Default for NodeConfig {
             clock_gap_max_days: (node::CLOCK_GAP_MAX.as_secs() / 86_400) as u32,
             index_flush_rows: options.index_flush_rows,
             block_cache_bytes: None,
+            memory_bytes_max: None,
             disk_reserve_bytes: options.disk_reserve_bytes,
             segment_bytes: options.segment_bytes,
         }
@@ -338,7 +341,7 @@ impl Config {
         {
             bail!("node.segment_bytes: must be a multiple of 4096, from 4 KiB to 1 GiB");
         }
-        self.check_threads()?;
+        self.check_sizing()?;
         if let Some(postgres) = &self.journal.postgres {
             if self.node.key_file.is_none() {
                 bail!(
@@ -433,7 +436,7 @@ impl Config {
                 .is_none()
                 .then(|| std::time::Duration::from_hours(24 * u64::from(node.clock_gap_max_days))),
             index_flush_rows: node.index_flush_rows,
-            block_cache_bytes: node.block_cache_bytes.unwrap_or_else(sizing::block_cache_bytes),
+            block_cache_bytes: self.block_cache_bytes(),
             disk_reserve_bytes: node.disk_reserve_bytes,
             segment_bytes: node.segment_bytes,
             ..NodeOptions::new(&node.directory)
@@ -489,7 +492,7 @@ impl Config {
                 slow_read_ms: self.server.slow_read_ms,
             })),
             max_request_bytes: self.server.request_bytes_max,
-            memory_bytes: sizing::memory_bytes(),
+            memory_bytes: self.memory_bytes(),
             max_connections: self.server.connections_max,
             load_balancers: self.server.balancers.clone(),
             tls: self.loaded_tls.server_tls(callers),

@@ -2,22 +2,47 @@
 
 use super::Config;
 use anyhow::{Result, ensure};
+use budget::LIMIT_BYTES_MIN;
+use rustix::process::{Resource, getrlimit};
 use std::sync::LazyLock;
 
 const THREADS_MAX: usize = 1_024;
 
-/// Without a measurement, this is 0, which gives the smallest sizes.
-pub(super) fn memory_bytes() -> u64 {
-    static MEMORY_BYTES: LazyLock<u64> = LazyLock::new(|| topology::available_memory_bytes().unwrap_or(0));
+/// The limit of a process that cannot find out its own.
+const ASSUMED_MEMORY_BYTES: u64 = 2 << 30;
+
+/// The lowest of the machine's memory, the cgroup's limit and the process limits.
+fn detected_memory_bytes() -> u64 {
+    static MEMORY_BYTES: LazyLock<u64> = LazyLock::new(|| {
+        // Process limits also count address space that is reserved but unused, such as most of each thread's stack.
+        let data = getrlimit(Resource::Data).current.map(|it| it / 4 * 3);
+        let address_space = getrlimit(Resource::As).current.map(|it| it / 2);
+        data.into_iter().chain(address_space).fold(
+            topology::available_memory_bytes().unwrap_or(ASSUMED_MEMORY_BYTES),
+            u64::min,
+        )
+    });
     *MEMORY_BYTES
 }
 
-pub(super) fn block_cache_bytes() -> usize {
-    (memory_bytes() / 256).clamp(32 << 20, 1 << 30) as usize
-}
-
 impl Config {
-    pub(super) fn check_threads(&self) -> Result<()> {
+    /// The memory that this process may use.
+    pub fn memory_bytes(&self) -> u64 {
+        detected_memory_bytes().min(self.node.memory_bytes_max.unwrap_or(u64::MAX))
+    }
+
+    pub(super) fn block_cache_bytes(&self) -> usize {
+        let memory = self.memory_bytes();
+        self.node
+            .block_cache_bytes
+            .unwrap_or((memory / 256).clamp(32 << 20, 1 << 30).min(memory / 64) as usize)
+    }
+
+    pub(super) fn check_sizing(&self) -> Result<()> {
+        ensure!(
+            self.node.memory_bytes_max.is_none_or(|it| it >= LIMIT_BYTES_MIN),
+            "node.memory_bytes_max: must be at least {LIMIT_BYTES_MIN} (256 MiB)"
+        );
         let is_valid = self
             .server
             .threads

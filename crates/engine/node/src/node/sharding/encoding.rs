@@ -372,6 +372,7 @@ const SUBMIT_ERRORS: &[SubmitError] = &[
     SubmitError::ControlsRefused(Refusal::Privacy(
         controls::privacy::PrivacyRefusal::AccountIsErased,
     )),
+    SubmitError::MemoryFull,
 ];
 const REASONS: [Reason; 4] = [
     Reason::Amount,

@@ -1,0 +1,74 @@
+//! Reads the requests of a Submit stream as the memory budget allows. A stream waits for memory instead of being refused.
+
+use crate::error::ApiError;
+use crate::grpc::messages::{Messages, PREFIX_BYTES, check_item_count};
+use crate::service::memory::{estimate_for_body, run_within};
+use crate::service::receive::spool_error;
+use crate::service::state::ApiState;
+use budget::{Allowance, Budget, Class, Phase, RETRY_INTERVAL};
+use prost::Message as _;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+use tonic::Status;
+use wire::v1::SubmitRequest;
+
+/// The limit on a stream's requests bounds the memory of those up to this size.
+const UNRESERVED_BYTES_MAX: usize = 1 << 10;
+
+/// Keeps a request's memory reserved until it is dropped, but not beyond the request's deadline. A client that reads no replies
+/// would otherwise keep other payments out.
+pub(super) type Lease = oneshot::Sender<()>;
+
+pub(super) struct Admitted {
+    pub request: SubmitRequest,
+    /// Why the request's body was not decoded.
+    pub rejection: Option<ApiError>,
+    pub memory: Option<Lease>,
+}
+
+pub(super) fn deadline(state: &ApiState, request: &SubmitRequest) -> Instant {
+    state.deadline((request.timeout_ms > 0).then(|| Duration::from_millis(request.timeout_ms.into())))
+}
+
+/// The next request, or `None` if the client has closed the stream.
+pub(super) async fn next(state: &ApiState, messages: &mut Messages) -> Result<Option<Admitted>, Status> {
+    let allowance = Allowance::new(Budget::of_process(), Class::Payment, Phase::Changing);
+    let Some(message) = run_within(&allowance, pin!(messages.next())).await?? else {
+        return Ok(None);
+    };
+    let needs_lease = message.len() > UNRESERVED_BYTES_MAX;
+    while needs_lease
+        && !allowance
+            .try_reserve_estimate(estimate_for_body(message.len()), 0)
+            .map_err(|_| ApiError::ResponseLost)?
+    {
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    let message = &message.into_bytes().map_err(spool_error)?[PREFIX_BYTES..];
+    let rejection = check_item_count("Submit", message).err();
+    let request = match rejection {
+        None => SubmitRequest::decode(message),
+        // A wrapped integer is field 1, like `sequence`.
+        Some(_) => u64::decode(message).map(|sequence| SubmitRequest {
+            sequence,
+            ..SubmitRequest::default()
+        }),
+    };
+    let request = request.map_err(|error| Status::internal(error.to_string()))?;
+    let memory = needs_lease.then(|| lease(allowance, deadline(state, &request)));
+    Ok(Some(Admitted {
+        request,
+        rejection,
+        memory,
+    }))
+}
+
+fn lease(allowance: Allowance, deadline: Instant) -> Lease {
+    let (lease, ended) = oneshot::channel();
+    tokio::spawn(async move {
+        let _ = tokio::time::timeout_at(deadline.into(), ended).await;
+        drop(allowance);
+    });
+    lease
+}

@@ -1,0 +1,117 @@
+//! Runs requests within the memory budget. See `docs/adr/0091-requests-are-measured-against-one-memory-budget.md`.
+
+use crate::error::ApiError;
+use budget::{Allowance, Budget, Phase, RETRY_INTERVAL, Refusal};
+use ledger::EVENTS_PER_REQUEST_MAX;
+use metrics::Exposition;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::Poll;
+
+/// A body is held as received, decoded, encrypted and journaled, and in the buffers between those stages.
+const BODY_COPIES: usize = 6;
+/// What an account or a transfer and its result take besides text, and the least that one usually takes in a body.
+const ITEM_BYTES: usize = 512;
+const ENCODED_ITEM_BYTES: usize = 32;
+
+/// The memory that a request with a body of this length is expected to need.
+pub(crate) fn estimate_for_body(length: usize) -> u64 {
+    (length * BODY_COPIES + (length / ENCODED_ITEM_BYTES).min(EVENTS_PER_REQUEST_MAX) * ITEM_BYTES) as u64
+}
+
+/// Waits briefly until the current request may load and decode its body. It must not have changed anything yet.
+pub(crate) async fn reserve_for_body(length: usize) -> Result<(), ApiError> {
+    let Some(allowance) = Allowance::current() else {
+        return Ok(());
+    };
+    let phase = allowance.phase();
+    allowance.set_phase(Phase::Reading);
+    while !allowance.try_reserve_estimate(estimate_for_body(length), length as u64)? {
+        Box::pin(tokio::time::sleep(RETRY_INTERVAL)).await;
+    }
+    allowance.set_phase(phase);
+    Ok(())
+}
+
+/// Measures each step of `work`, and takes the next one only when there is memory for it.
+///
+/// Once the budget has refused the request, `work` is not polled again. It therefore never acts on a read that failed for lack
+/// of memory, and a read never returns a part of its result.
+pub async fn run_within<F: Future>(
+    allowance: &Allowance,
+    mut work: Pin<&mut F>,
+) -> Result<F::Output, ApiError> {
+    loop {
+        let steps = poll_fn(|context| {
+            if !allowance.may_take_step()? {
+                return Poll::Ready(Ok(None));
+            }
+            let step = allowance.in_scope(|| work.as_mut().poll(context));
+            allowance.settle();
+            step.map(|output| allowance.refusal().map_or(Ok::<_, Refusal>(Some(output)), Err))
+        });
+        match (steps.await, allowance.phase()) {
+            (Ok(Some(output)), _) => return Ok(output),
+            (Ok(None), _) => {}
+            (Err(refusal), Phase::Reading) => return Err(refusal.into()),
+            (Err(refusal), Phase::Changing) => {
+                tracing::warn!(error = %refusal, "a request was interrupted for lack of memory");
+                return Err(ApiError::ResponseLost);
+            }
+        }
+        Box::pin(tokio::time::sleep(RETRY_INTERVAL)).await;
+    }
+}
+
+/// Whether the current request holds so much data that processing it would delay the other requests of this thread.
+pub(crate) fn is_request_large() -> bool {
+    budget::checkpoint().is_err() || Allowance::current().is_some_and(|it| it.is_large())
+}
+
+pub fn write_metrics(exposition: &mut Exposition) {
+    let budget = Budget::of_process();
+    let shares = budget.shares;
+    exposition
+        .gauge(
+            "shanraq_memory_limit_bytes",
+            "The memory that this process may use.",
+        )
+        .value(shares.limit);
+    exposition
+        .gauge(
+            "shanraq_memory_allocated_bytes",
+            "The size of all live allocations.",
+        )
+        .value(budget::heap::total_bytes());
+    let mut sizes = exposition.gauge(
+        "shanraq_memory_share_bytes",
+        "The size of each share of the memory limit.",
+    );
+    let lasting = [
+        ("state", shares.state),
+        ("caches", shares.caches),
+        ("monitoring", shares.monitoring),
+    ];
+    for (name, bytes) in budget
+        .pools()
+        .map(|it| (it.name, it.capacity_bytes))
+        .chain(lasting)
+    {
+        sizes.labelled(&[("share", name)], bytes);
+    }
+    let mut used = exposition.gauge(
+        "shanraq_memory_reserved_bytes",
+        "How much of a share is reserved.",
+    );
+    used.labelled(&[("share", "state")], budget.state_bytes.load(Relaxed));
+    for pool in budget.pools() {
+        used.labelled(&[("share", pool.name)], pool.used_bytes());
+    }
+    exposition
+        .counter(
+            "shanraq_memory_refusals_total",
+            "Requests that were stopped for lack of memory.",
+        )
+        .value(budget.refusals());
+}

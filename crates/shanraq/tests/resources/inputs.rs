@@ -1,0 +1,215 @@
+//! A ledger whose records are as large as they may be, and the most expensive valid input of the operations that work in bulk.
+
+use harness::environment::Environment;
+use harness::load::post_with_retry;
+use serde_json::{Value, json};
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// The load of payments uses ledger 1.
+pub const LEDGER: u32 = 978;
+pub const PAYER: u128 = 9;
+const FIRST_PAYEE: u128 = 1_000;
+/// The first of the transfers that each have their own text.
+const FIRST_TRANSFER: u128 = 1 << 40;
+const FIRST_SCHEDULED: u128 = 2 << 40;
+/// Transactions whose legs all inherit one long text.
+const PAYOUT: u128 = 3 << 40;
+const HOLD: u128 = 4 << 40;
+const MAPPING: &str = "[bank]\nname = 'Tulpar Bank'\n[[currency]]\ncode = 'EUR'\n[[own]]\niban_prefix = 'KZ??998'\ncode = 2010\nopened_by_payments = true\n";
+
+pub fn longest_metadata() -> Value {
+    json!({ "description": "d".repeat(4_000) })
+}
+
+pub struct Inputs {
+    /// The number of items in a request or a page.
+    pub items: usize,
+    next_id: AtomicU64,
+}
+
+fn list(ids: Range<u128>, item: impl Fn(u128) -> Value) -> Value {
+    ids.map(item).collect()
+}
+
+fn account(id: u128) -> Value {
+    json!({ "id": id.to_string(), "ledger": LEDGER, "code": 1, "user_data_128": "7", "metadata": longest_metadata() })
+}
+
+fn transfer(id: u128) -> Value {
+    json!({ "id": id.to_string(), "debit_account_id": PAYER.to_string(), "credit_account_id": FIRST_PAYEE.to_string(),
+        "amount": "1", "ledger": LEDGER, "code": 2, "metadata": longest_metadata() })
+}
+
+fn scheduled(id: u128) -> Value {
+    let mut transfer = transfer(id);
+    transfer["not_before"] = json!("4000000000000000000");
+    transfer
+}
+
+impl Inputs {
+    /// Fills the ledger.
+    pub fn prepare(environment: &Environment, items: usize) -> Self {
+        let inputs = Self {
+            items,
+            next_id: AtomicU64::new(5 << 40),
+        };
+        environment.administer(
+            "PUT",
+            "/v1/ledgers/978",
+            &json!({ "name": "Euro", "currency": "EUR", "scale": 2 }),
+        );
+        environment.administer("PUT", "/v1/payment-mapping", &json!({ "mapping": MAPPING }));
+        environment.administer("PUT", "/v1/aml/rules", &json!({ "enabled": true }));
+        let post =
+            |path: &str, body: Value| post_with_retry(std::slice::from_ref(&environment.admin), path, &body);
+        let create = |kind: &str, ids: Range<u128>, item: fn(u128) -> Value| {
+            for first in ids.clone().step_by(inputs.long_items()) {
+                let batch = first..ids.end.min(first + inputs.long_items() as u128);
+                let response = post(&format!("/v1/{kind}"), json!({ kind: list(batch, item) }));
+                let result = response["results"][0]["result"].as_str().unwrap();
+                assert!(
+                    ["created", "scheduled", "exists"].contains(&result),
+                    "{kind}: {result}"
+                );
+            }
+        };
+        create("accounts", PAYER..PAYER + 1, account);
+        create("accounts", inputs.payees(), account);
+        create("transfers", inputs.transfers(), transfer);
+        create("transfers", inputs.scheduled(), scheduled);
+        for id in [PAYOUT, PAYOUT + 1, HOLD, HOLD + 1, HOLD + 2] {
+            let mut payout = inputs.payout(id);
+            payout["pending"] = json!(id >= HOLD);
+            let result = post("/v1/transactions", payout)["result"].to_string();
+            assert!(result.contains("committed"), "{result}");
+        }
+        inputs
+    }
+
+    pub fn body_bytes(&self) -> usize {
+        self.items << 10
+    }
+
+    /// How many items with the longest text fit into a body.
+    pub fn long_items(&self) -> usize {
+        self.body_bytes() / 4_200
+    }
+
+    pub fn new_ids(&self, count: usize) -> Range<u128> {
+        let first = u128::from(self.next_id.fetch_add(count as u64, Relaxed));
+        first..first + count as u128
+    }
+
+    pub fn payees(&self) -> Range<u128> {
+        FIRST_PAYEE..FIRST_PAYEE + self.items as u128 - 1
+    }
+
+    pub fn transfers(&self) -> Range<u128> {
+        FIRST_TRANSFER..FIRST_TRANSFER + self.items as u128
+    }
+
+    pub fn scheduled(&self) -> Range<u128> {
+        FIRST_SCHEDULED..FIRST_SCHEDULED + self.items as u128
+    }
+
+    fn payout(&self, id: u128) -> Value {
+        let posting = |account: u128, side: &str, amount: usize| json!({ "account_id": account.to_string(), "ledger": LEDGER, "side": side, "amount": amount.to_string() });
+        let postings = [posting(PAYER, "debit", self.items - 1)]
+            .into_iter()
+            .chain(self.payees().map(|id| posting(id, "credit", 1)));
+        json!({ "id": id.to_string(), "code": 3, "postings": Value::from_iter(postings), "metadata": longest_metadata() })
+    }
+
+    /// The value of the path's parameter.
+    pub fn path_value(&self, operation: &str) -> String {
+        match operation {
+            "getFinancialReport" => "general-ledger".to_owned(),
+            "getTransaction" | "getPayment" | "getTransfer" | "proveTransfer" | "reverseTransaction" => {
+                PAYOUT.to_string()
+            }
+            "refundTransaction" => (PAYOUT + 1).to_string(),
+            "captureTransaction" => HOLD.to_string(),
+            "voidTransaction" => (HOLD + 1).to_string(),
+            "trialBalance" => LEDGER.to_string(),
+            _ => PAYER.to_string(),
+        }
+    }
+
+    pub fn query(&self, operation: &str) -> Option<&'static str> {
+        Some(match operation {
+            "getPerson" | "exportPerson" => "account_ids=9",
+            "getFinancialReport" => "ledger=978&limit=1000",
+            "exportBlocks" => "first=1&last=50",
+            "importSanctionsList" | "reconcileStatements" => "dry_run=true",
+            "uploadPaymentFile" => "status_report=true",
+            _ => return None,
+        })
+    }
+
+    /// A body that the node must accept when it is not busy.
+    pub fn body(&self, operation: &str) -> Option<String> {
+        let ids = |ids| json!({ "ids": list(ids, |id| json!(id.to_string())) });
+        let follow_up =
+            |number: u128| json!({ "id": (HOLD + 100 + number).to_string(), "metadata": longest_metadata() });
+        let body = match operation {
+            "createAccounts" => json!({ "accounts": list(self.new_ids(self.long_items()), account) }),
+            "createTransfers" => json!({ "transfers": list(self.new_ids(self.long_items()), transfer) }),
+            "createTransaction" | "previewTransaction" => self.payout(self.new_ids(1).start),
+            "lookupAccounts" => ids(self.payees()),
+            "lookupTransfers" | "cancelTransfers" => ids(self.transfers()),
+            "transferStates" => ids(self.scheduled()),
+            "queryAccounts" => json!({ "limit": self.items }),
+            "queryTransfers" => json!({ "limit": self.items, "code": 3 }),
+            "queryPayments" => json!({ "limit": 100, "ledger": LEDGER }),
+            "reverseTransaction" => follow_up(1),
+            "refundTransaction" => follow_up(2),
+            "captureTransaction" => follow_up(3),
+            "voidTransaction" => follow_up(4),
+            "runBacktest" => json!({}),
+            "explainPolicy" => {
+                json!({ "name": "admin", "operation": "createTransfers", "policies": self.policies() })
+            }
+            _ => return self.file(operation),
+        };
+        Some(body.to_string())
+    }
+
+    fn policies(&self) -> String {
+        let policy = |number: usize| {
+            let terms: Vec<_> = (0..40)
+                .map(|it| format!("context.amount == {}", 100 * number + it))
+                .collect();
+            format!(
+                "forbid (principal in Role::\"teller\", action in Action::\"post\", resource) when {{ {} }};\n",
+                terms.join(" || ")
+            )
+        };
+        (0..self.items / 9).map(policy).collect()
+    }
+
+    fn file(&self, operation: &str) -> Option<String> {
+        let rows = |row: fn(usize) -> String| (0..12 * self.items).map(row).collect::<String>();
+        Some(match operation {
+            "planPaymentFile" | "uploadPaymentFile" => {
+                "payment_id,debtor_account,creditor_account,amount,currency\n".to_owned()
+                    + &rows(|it| {
+                        format!(
+                            "{it},KZ059980000000000101,KZ219980000000000201,{}.{:02},EUR\n",
+                            1 + it / 100,
+                            it % 100
+                        )
+                    })
+            }
+            "importSanctionsList" => {
+                "name\n".to_owned() + &rows(|it| format!("Vantrek{it} Trading and Shipping {it}\n"))
+            }
+            "reconcileStatements" => format!(
+                ":20:D\n:25:KZ989980000000009000\n:28C:1/1\n:60F:C260105EUR0,00\n{}:62F:C260105EUR{},00\n-\n",
+                rows(|it| format!(":61:260105C1,00NTRFNONREF\n:86:/EREF/E2E-{it}/\n")),
+                12 * self.items
+            ),
+            _ => return None,
+        })
+    }
+}

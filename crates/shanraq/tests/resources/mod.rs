@@ -1,0 +1,33 @@
+//! No permitted request, and no ordinary limit, ends a node.
+
+mod generated;
+mod grpc;
+mod inputs;
+mod operations;
+mod state;
+mod surroundings;
+
+use harness::client::Client;
+
+fn memory_setting(limit_mib: u64) -> String {
+    format!("[node]\nmemory_bytes_max = {}\n", limit_mib << 20)
+}
+
+/// The most memory that the node has had resident since the last call.
+fn take_peak_mib(client: &Client) -> u64 {
+    let process = format!("/proc/{}", client.get("/status")["process_id"]);
+    let status = std::fs::read_to_string(format!("{process}/status")).unwrap();
+    std::fs::write(format!("{process}/clear_refs"), "5").unwrap();
+    let kibibytes = status.split_whitespace().skip_while(|it| *it != "VmHWM:").nth(1);
+    kibibytes.unwrap().parse::<u64>().unwrap() >> 10
+}
+
+fn metric(client: &Client, series: &str) -> f64 {
+    let text = client.get_text("/metrics");
+    text.lines()
+        .find_map(|it| it.strip_prefix(series))
+        .unwrap()
+        .trim()
+        .parse()
+        .unwrap()
+}

@@ -1,0 +1,95 @@
+//! A state that fills its memory.
+
+use super::{memory_setting, take_peak_mib};
+use harness::client::Client;
+use harness::environment::{Environment, Layout};
+use harness::wait::wait_until;
+use serde_json::{Value, json};
+
+const LIMIT_MIB: u64 = 320;
+const BATCH: u64 = 4_000;
+
+fn create_accounts(client: &Client, batch: u64) -> (u16, Value) {
+    let accounts = (1..=BATCH).map(|it| json!({ "id": batch * BATCH + it, "ledger": 1, "code": 1 }));
+    client.request(
+        "",
+        "POST",
+        "/v1/accounts",
+        &json!({ "accounts": Value::from_iter(accounts) }),
+    )
+}
+
+/// The transfer's result, or the error's code.
+fn book(client: &Client, id: u64, fields: Value) -> String {
+    let mut transfer = json!({ "id": id, "debit_account_id": 1, "credit_account_id": 2, "amount": 1, "ledger": 1, "code": 1 });
+    transfer
+        .as_object_mut()
+        .unwrap()
+        .extend(fields.as_object().unwrap().clone());
+    let (_, response) = client.request("", "POST", "/v1/transfers", &json!({ "transfers": [transfer] }));
+    response
+        .get("code")
+        .unwrap_or(&response["results"][0]["result"])
+        .as_str()
+        .unwrap()
+        .to_owned()
+}
+
+#[test]
+fn a_full_node_refuses_only_new_state_and_starts_again() {
+    let mut environment = Environment::start_with(Layout::Node, &[], |_| memory_setting(LIMIT_MIB));
+    let client = &environment.admin.clone();
+    let hold = || json!({ "flags": ["pending"] });
+    let mut batch = 0;
+    while client.get("/status")["memory"]["state_percent"].as_u64().unwrap() < 85 {
+        assert_eq!(create_accounts(client, batch).0, 200);
+        batch += 1;
+    }
+    wait_until("the node warns", || client.has_problem("NOD-0054"));
+    assert_eq!(book(client, 1, hold()), "created");
+    while create_accounts(client, batch).0 == 200 {
+        batch += 1;
+    }
+    let check = |payment_id: u64| {
+        let (status, refusal) = create_accounts(client, batch);
+        assert_eq!(
+            (status, &refusal["code"], &refusal["outcome"]),
+            (503, &json!("API-0011"), &json!("nothing_done"))
+        );
+        assert_eq!(book(client, 2, hold()), "API-0011");
+        assert_eq!(
+            book(client, 2, json!({ "not_before": "4000000000000000000" })),
+            "API-0011"
+        );
+        assert_eq!(
+            create_accounts(client, batch - 1).1["results"][0]["result"],
+            "exists"
+        );
+        assert_eq!(book(client, 1, hold()), "exists");
+        assert_eq!(book(client, payment_id, json!({})), "created");
+        client.get("/readyz");
+        assert!(take_peak_mib(client) <= LIMIT_MIB);
+    };
+    check(10);
+    environment.kill_and_restart();
+    check(11);
+    environment.while_stopped(|it| {
+        for derived in ["data/snapshots", "data/history"] {
+            std::fs::remove_dir_all(it.path(derived)).unwrap();
+        }
+    });
+    check(12);
+    assert_eq!(
+        book(
+            client,
+            3,
+            json!({ "flags": ["post_pending_transfer"], "pending_id": 1 })
+        ),
+        "created"
+    );
+
+    environment
+        .while_stopped(|it| std::fs::write(it.path("node.toml"), memory_setting(4 * LIMIT_MIB)).unwrap());
+    assert_eq!(book(client, 2, hold()), "created", "a refusal uses no id");
+    assert!(!client.has_problem("NOD-0054"));
+}

@@ -5,8 +5,10 @@
 
 mod corrections;
 mod counterparty;
+mod footprint;
 mod import;
 mod intake;
+mod keys;
 mod late_notices;
 mod matching;
 mod mentions;
@@ -19,7 +21,7 @@ mod settlements;
 mod types;
 
 pub use counterparty::Counterparty;
-pub use import::LATE_BOOKING_DAYS;
+pub use import::{ImportDraft, LATE_BOOKING_DAYS};
 pub use parts::Part;
 pub use proof::{BalanceProof, Opening, Proof};
 pub use record::Record;
@@ -32,6 +34,7 @@ use jiff::civil::Date;
 use record::{Change, Digest, Finding, ImportChange, Notice, Source, StatementHeader, Terms};
 use settlements::Settlement;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The length limit of a note.
 pub const NOTE_CHARS_MAX: usize = 1_000;
@@ -49,7 +52,7 @@ pub struct Book {
     /// The statements that a correction has replaced.
     superseded: BTreeSet<usize>,
     /// The entries of recent notifications.
-    notices: BTreeMap<Digest, Notice>,
+    notices: BTreeMap<Digest, Arc<Notice>>,
     contents: BTreeSet<Digest>,
     /// Every transfer that is matched, resolved or an open break.
     known_transfers: spill::SpillMap<16>,
@@ -62,6 +65,8 @@ pub struct Book {
     last_settlement_id: u64,
     /// The sum of the differences of all matched entries at each place.
     matched_totals: BTreeMap<proof::Place, i128>,
+    /// Only in a [`Book::preview`]: the same for the open breaks that it leaves out of `open`.
+    open_totals: BTreeMap<proof::Place, i128>,
     /// The explained amount, and the note.
     opening_explanation: Option<(i128, String)>,
     last_import_ns: Option<u64>,
@@ -301,13 +306,8 @@ impl Book {
             side: item.side,
             date: item.date,
             age_days: age_days(item.date, today),
-            reference: item
-                .references
-                .first()
-                .map(String::as_str)
-                .or_else(batch_id)
-                .map(str::to_owned),
-            description: match item.description.as_str() {
+            reference: item.references.first().or_else(batch_id).map(str::to_owned),
+            description: match &*item.description {
                 "" => kind.explanation().to_owned(),
                 text => text.to_owned(),
             },

@@ -7,14 +7,15 @@ mod detail;
 
 use crate::error::quote;
 use crate::input::ItemCount;
+use crate::memory;
 use crate::references::reference;
 use crate::statement::{bank_date, join_words};
 use crate::{Amount, Balance, Entry, Format, Statement, StatementError};
 use detail::{StatedDetail, read_detail};
 use jiff::civil::Date;
-use payments::PaymentsError;
 use payments::text::{TextEncoding, TextReader};
 use payments::xml::{Cursor, Tag};
+use payments::{LocatedError, PaymentsError};
 use std::io::Read;
 
 type XmlResult<T = ()> = Result<T, PaymentsError>;
@@ -40,7 +41,7 @@ pub(crate) fn read(
         other_message: None,
     };
     let outcome = reader.search(&mut cursor);
-    reader.items.check()?;
+    reader.items.check_room(0)?;
     outcome.map_err(StatementError::from_payments)?;
     if !reader.has_statement {
         let content = reader.other_message.unwrap_or("no statement or notification");
@@ -111,9 +112,9 @@ impl Reader<'_> {
                     Some(previous) if continues(previous, &statement) => {
                         previous.page = statement.page;
                         previous.closing = statement.closing;
-                        previous.entries.extend(statement.entries);
+                        memory::extend(&mut previous.entries, statement.entries).map_err(stopped)?;
                     }
-                    _ => self.statements.push(statement),
+                    _ => memory::push(self.statements, statement).map_err(stopped)?,
                 }
                 Ok(())
             }
@@ -145,9 +146,8 @@ impl Reader<'_> {
                 "Bal" => balances.extend(read_balance(cursor)?),
                 "Ntry" => {
                     cursor.append_index_to_path(statement.entries.len() + 1);
-                    statement
-                        .entries
-                        .push(self.read_entry(cursor, &statement.account)?);
+                    let entry = self.read_entry(cursor, &statement.account)?;
+                    memory::push(&mut statement.entries, entry).map_err(stopped)?;
                 }
                 _ => {}
             }
@@ -193,8 +193,10 @@ impl Reader<'_> {
                             // The schema puts the amount first, so even a large batch is compacted as it is read.
                             match (&amount.stated, amount.is_debit) {
                                 (Some(total), Some(is_debit)) if waiting.is_empty() => {
-                                    entry.currency.clone_from(&total.currency);
-                                    stated.add_to(&mut entry, is_debit, own_account);
+                                    if entry.details.is_empty() {
+                                        entry.currency.clone_from(&total.currency);
+                                    }
+                                    stated.add_to(&mut entry, is_debit, own_account)?;
                                 }
                                 _ => waiting.push(stated),
                             }
@@ -210,7 +212,7 @@ impl Reader<'_> {
         let is_debit = amount.is_debit == Some(true);
         (entry.amount, entry.currency) = amount.finish(cursor)?;
         for stated in waiting {
-            stated.add_to(&mut entry, is_debit, own_account);
+            stated.add_to(&mut entry, is_debit, own_account)?;
         }
         entry.details.shrink_to_fit();
         if let ([], [only]) = (&batch_ids[..], &entry.details[..])
@@ -235,6 +237,10 @@ fn continues(previous: &Statement, next: &Statement) -> bool {
     // Each page of a notification stands alone, so that it is the same in whichever file it arrives.
     let is_notification = previous.is_notification || next.is_notification;
     is_next_page && !is_notification && (has_no_balance_between || repeats_balances)
+}
+
+fn stopped(refusal: budget::Refusal) -> PaymentsError {
+    PaymentsError::Content(LocatedError::new(0, "", refusal.to_string()))
 }
 
 fn limit_repeats(cursor: &mut Cursor<'_>, count: usize) -> XmlResult {

@@ -23,6 +23,9 @@ pub enum StatementError {
         /// What the limit counts.
         unit: &'static str,
     },
+    /// The request ran out of time or memory.
+    #[error("RCN-0018: the work was stopped because {0}")]
+    Stopped(#[from] budget::Refusal),
 }
 
 impl From<std::io::Error> for StatementError {
@@ -39,6 +42,7 @@ impl StatementError {
             Self::UnknownFormat(_) | Self::UnsupportedArchive(_) => "RCN-0001",
             Self::Damaged(_) => "RCN-0002",
             Self::TooLarge { .. } => "RCN-0003",
+            Self::Stopped(_) => "RCN-0018",
         }
     }
 
@@ -59,7 +63,7 @@ impl StatementError {
                 let name: String = name.chars().take(255).collect();
                 *text = format!("{text} (ZIP member {name:?})");
             }
-            Self::TooLarge { .. } => {}
+            Self::TooLarge { .. } | Self::Stopped(_) => {}
         }
         self
     }
@@ -173,6 +177,15 @@ pub enum ReconcileError {
         /// The limit.
         max: usize,
     },
+    /// A change would make the books keep more in memory than the node allows.
+    #[error("RCN-0019: the open breaks, notifications and statements of all clearing accounts would take more than {} MiB; clear breaks, reset a reconciliation, or give the node more memory", .max_bytes >> 20)]
+    BooksTooLarge {
+        /// The limit.
+        max_bytes: usize,
+    },
+    /// The request ran out of time or memory.
+    #[error("RCN-0018: the work was stopped because {0}")]
+    Stopped(#[from] budget::Refusal),
 }
 
 impl ReconcileError {
@@ -194,6 +207,8 @@ impl ReconcileError {
             Self::InvalidOpening(_) => "RCN-0014",
             Self::RulesTooOld => "RCN-0015",
             Self::TooManyBreaks { .. } => "RCN-0016",
+            Self::Stopped(_) => "RCN-0018",
+            Self::BooksTooLarge { .. } => "RCN-0019",
         }
     }
 }

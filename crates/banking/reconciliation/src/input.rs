@@ -1,10 +1,12 @@
 //! Detects a file's compression and format, and enforces the size limits.
 //!
-//! Content is streamed twice. The first pass checks its size and checksum and finds its encoding, so that a
+//! Content is streamed twice. The first pass checks its size and checksum, counts its entries and finds its encoding, so that a
 //! damaged archive or a decompression bomb is refused before it is parsed.
 
+mod census;
 mod zip;
 
+use crate::memory;
 use crate::mt940::TextSurvey;
 use crate::{Statement, StatementError, camt, mt940};
 use flate2::Crc;
@@ -67,8 +69,9 @@ pub struct StatementFile {
 ///
 /// # Errors
 /// Fails if the source is unreadable, or if the result exceeds [`UPLOAD_BYTES_MAX`].
-pub fn pack_for_upload(mut source: impl Read) -> Result<Vec<u8>, StatementError> {
+pub fn pack_for_upload(source: impl Read) -> Result<Vec<u8>, StatementError> {
     const PLAIN_BYTES_MAX: u64 = 1 << 20;
+    let mut source = Budgeted(source);
     let head = read_up_to(&mut source, PLAIN_BYTES_MAX + 1)?;
     if head.len() as u64 <= PLAIN_BYTES_MAX {
         return Ok(head);
@@ -89,6 +92,7 @@ pub fn pack_for_upload(mut source: impl Read) -> Result<Vec<u8>, StatementError>
             unit: "bytes after compression",
         });
     }
+    packed.shrink_to_fit();
     Ok(packed)
 }
 
@@ -106,9 +110,16 @@ fn is_compressed(head: &[u8]) -> bool {
 /// # Errors
 /// Fails if the file has no statement, or if it or a member is unreadable, truncated or damaged, or exceeds a limit.
 pub fn read_statements_from(
-    mut source: impl Read + Seek,
+    source: impl Read + Seek,
     limits: ReadLimits,
 ) -> Result<StatementFile, StatementError> {
+    let outcome = read_file(source, limits);
+    // The decoders report a refusal as damage.
+    budget::reserve(0)?;
+    outcome
+}
+
+fn read_file(mut source: impl Read + Seek, limits: ReadLimits) -> Result<StatementFile, StatementError> {
     let length = source.seek(SeekFrom::End(0))?;
     let mut reader = Reader {
         statements: Vec::new(),
@@ -165,12 +176,22 @@ struct Content {
 impl Content {
     fn open<'a, R: Read + Seek>(&self, source: &'a mut R) -> io::Result<Box<dyn Read + 'a>> {
         source.seek(SeekFrom::Start(self.offset))?;
-        let stored = Read::take(source, self.length);
+        let stored = Budgeted(Read::take(source, self.length));
         Ok(match self.compression {
             Compression::Stored => Box::new(stored),
-            Compression::Deflate => Box::new(DeflateDecoder::new(stored)),
-            Compression::Gzip => Box::new(MultiGzDecoder::new(stored)),
+            Compression::Deflate => Box::new(Budgeted(DeflateDecoder::new(stored))),
+            Compression::Gzip => Box::new(Budgeted(MultiGzDecoder::new(stored))),
         })
+    }
+}
+
+/// Stops with the request, even within content that yields no entry.
+struct Budgeted<R>(R);
+
+impl<R: Read> Read for Budgeted<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        budget::reserve(0)?;
+        self.0.read(buffer)
     }
 }
 
@@ -235,14 +256,19 @@ impl Reader {
             TextEncoding::detect_for_csv(&head, true, None).map_err(StatementError::from_payments)?;
         let is_xml = unicode.decode_lossy(&head).trim_start().starts_with('<');
         let (mut crc, mut survey) = (Crc::new(), TextSurvey::default());
+        let mut census = census::Census::default();
         let mut chunk = head.clone();
         while !chunk.is_empty() {
             self.content_bytes += chunk.len() as u64;
             self.check_size(self.content_bytes)?;
             crc.update(&chunk);
-            if !is_xml {
+            if is_xml {
+                census.add_xml(&chunk);
+            } else {
+                census.add_mt940(&chunk);
                 survey.add(&chunk);
             }
+            self.items.check_room(census.items())?;
             chunk = read_up_to(&mut stream, CHUNK_BYTES)?;
         }
         drop(stream);
@@ -258,8 +284,7 @@ impl Reader {
             return camt::read(&mut stream, &head, &mut self.statements, &mut self.items);
         }
         let statements = mt940::read(survey.lines(&mut stream, &head), &mut self.items)?;
-        self.statements.extend(statements);
-        Ok(())
+        Ok(memory::extend(&mut self.statements, statements)?)
     }
 }
 
@@ -279,11 +304,11 @@ pub(crate) struct ItemCount {
 impl ItemCount {
     pub(crate) fn add(&mut self) -> Result<(), StatementError> {
         self.count += 1;
-        self.check()
+        self.check_room(0)
     }
 
-    pub(crate) fn check(&self) -> Result<(), StatementError> {
-        if self.count > self.max {
+    pub(crate) fn check_room(&self, more: usize) -> Result<(), StatementError> {
+        if self.count + more > self.max {
             return Err(StatementError::TooLarge {
                 max: self.max,
                 unit: "statements, entries and details",

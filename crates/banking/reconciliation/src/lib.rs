@@ -3,7 +3,8 @@
 //! [`read_statements`] reads camt and MT940 files. A [`Book`] matches their entries with the ledger's and
 //! tracks the breaks. It changes only by applying [`Record`]s, which the caller stores and replays.
 //!
-//! This crate must not open files, read a clock or draw randomness. See `docs/reference/reconciliation.md`.
+//! This crate must not open files, read a clock or draw randomness. Reading and planning stop when the request's
+//! [`budget`] refuses them, but applying a record never does. See `docs/reference/reconciliation.md`.
 
 #![deny(missing_docs)]
 
@@ -15,6 +16,7 @@ mod decimal_string;
 mod error;
 mod fuzz;
 mod input;
+mod memory;
 mod mt940;
 mod references;
 mod statement;
@@ -24,8 +26,8 @@ pub use book::{
     BalanceProof, Counterparty, LATE_BOOKING_DAYS, MatchView, MatchedEntry, Opening, Part, Proof,
 };
 pub use book::{
-    Book, Break, BreakKind, Import, LedgerEntry, NOTE_CHARS_MAX, Options, Origin, Record, Report, Side,
-    Summary,
+    Book, Break, BreakKind, Import, ImportDraft, LedgerEntry, NOTE_CHARS_MAX, Options, Origin, Record,
+    Report, Side, Summary,
 };
 pub use check::{CheckReport, StatementCheck, summarize};
 pub use error::{ReconcileError, StatementError, escape_controls};

@@ -11,6 +11,7 @@ mod values;
 
 use crate::error::quote;
 use crate::input::ItemCount;
+use crate::memory;
 use crate::{Balance, Format, Statement, StatementError};
 use fields::{Field, Fields, Kind};
 use lines::Lines;
@@ -136,7 +137,7 @@ impl Reader<'_> {
         let Some(mut draft) = self.draft.take() else {
             return Ok(());
         };
-        draft.finish_entry();
+        draft.finish_entry()?;
         let mut statement = draft.statement;
         statement.entries.shrink_to_fit();
         if let Some(line) = draft.suspect_line.filter(|_| !statement.adds_up()) {
@@ -157,12 +158,12 @@ impl Reader<'_> {
             .opening
             .as_ref()
             .and_then(|balance| balance.date?.tomorrow().ok());
-        self.statements.push(Statement {
+        let statement = Statement {
             currency,
             first_day,
             ..statement
-        });
-        Ok(())
+        };
+        Ok(memory::push(&mut self.statements, statement)?)
     }
 }
 
@@ -187,7 +188,7 @@ impl Draft {
                 return Err(field.error("the field follows the closing balance of its statement"));
             }
             Kind::Entry => {
-                self.finish_entry();
+                self.finish_entry()?;
                 let line = StatementLine::parse(field.text).ok_or_else(|| {
                     field.error(&format!(
                         "{} is not a date, a C or D mark and an amount",
@@ -210,7 +211,7 @@ impl Draft {
                 }
             }
             Kind::Closing => {
-                self.finish_entry();
+                self.finish_entry()?;
                 self.statement.closing = read_balance(field)?;
                 self.has_end = true;
                 if field.is_unterminated && !value.contains([',', '.']) && !self.statement.adds_up() {
@@ -224,11 +225,12 @@ impl Draft {
         Ok(())
     }
 
-    fn finish_entry(&mut self) {
+    fn finish_entry(&mut self) -> Result<(), StatementError> {
         if let Some((line, texts)) = self.open_entry.take() {
             let entry = narrative::complete_entry(line, &texts);
-            self.statement.entries.push(entry);
+            memory::push(&mut self.statement.entries, entry)?;
         }
+        Ok(())
     }
 }
 

@@ -1,6 +1,7 @@
 //! Payment references: which texts count as one, and how they are compared.
 
 use serde_json::Value;
+use std::cmp::Ordering;
 
 /// Marks the id of a payment batch among a ledger entry's references.
 pub(crate) const BATCH_PREFIX: &str = "batch:";
@@ -49,8 +50,19 @@ pub(crate) fn reference(text: &str) -> Option<String> {
 
 /// The form in which references are compared. Banks change their case, and wrap them over lines.
 pub(crate) fn comparison_key(reference: &str) -> String {
+    key_chars(reference).collect()
+}
+
+pub(crate) fn key_chars(reference: &str) -> impl Iterator<Item = char> {
     let visible = reference.chars().filter(|c| !c.is_whitespace());
-    visible.flat_map(char::to_lowercase).collect()
+    visible.flat_map(char::to_lowercase)
+}
+
+/// Orders references by their [`comparison_key`], without allocating.
+pub(crate) fn compare_keys(one: &str, other: &str) -> Ordering {
+    let pairs = one.bytes().zip(other.bytes());
+    let common = pairs.take_while(|(a, b)| a == b && a.is_ascii()).count();
+    key_chars(&one[common..]).cmp(key_chars(&other[common..]))
 }
 
 /// Whether the text has the form of a UETR, which is a UUID.

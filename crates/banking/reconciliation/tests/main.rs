@@ -4,6 +4,7 @@ mod book;
 mod camt;
 mod fuzz;
 mod input;
+mod memory;
 mod mt940;
 mod notifications;
 mod parties;

@@ -19,7 +19,7 @@ fn book_of(files: &[&String]) -> Book {
     ledger[0].counterparty = Counterparty::new(Some("Al Roe"), None);
     for text in files.repeat(2) {
         let file = read(text);
-        let is_needed = !book.knows_transfer(1) || book.transfers_to_rematch(&file).contains(&1);
+        let is_needed = !book.knows_transfer(1) || book.transfers_to_rematch(&file).unwrap().contains(&1);
         add(&mut book, &file, &ledger[..usize::from(is_needed)]);
     }
     assert_eq!(prove(&book, &ledger).unexplained_difference(), 0);

@@ -47,7 +47,7 @@ pub fn add(book: &mut Book, statements: &[Statement], ledger: &[LedgerEntry]) {
         .plan_import(statements, ledger, &Options::default(), NOW_NS, 1)
         .unwrap();
     if let Some(record) = plan.record {
-        let preview = prove(&book.preview(&record), ledger);
+        let preview = prove(&book.preview(&record).unwrap(), ledger);
         assert!(book.apply(&serde_json::from_slice(&serde_json::to_vec(&record).unwrap()).unwrap()));
         assert_eq!(prove(book, ledger), preview);
     }
@@ -395,7 +395,7 @@ fn a_split_import_has_no_effect_until_its_last_part() {
     let file = read(&mt940(10, 0, &[(500, "A"), (70, "B")]));
     let plan = |book: &Book| {
         let import = book.plan_import(&file, &ledger, &Options::default(), NOW_NS, 1);
-        import.unwrap().record.unwrap().to_parts(100)
+        import.unwrap().record.unwrap().to_parts(100).unwrap()
     };
     let load = |stored: &[Vec<u8>]| {
         let mut book = Book::default();

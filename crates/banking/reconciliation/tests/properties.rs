@@ -103,7 +103,7 @@ fn open_breaks_explain_the_whole_difference_in_any_order_of_import() {
             "seed {seed}"
         );
         let matched = book
-            .match_ids(None)
+            .match_ids()
             .flat_map(|id| book.match_view(id).unwrap().entries);
         assert_eq!(
             matched.filter(|it| it.transfer_id.is_some()).count() + open_transfers.len(),

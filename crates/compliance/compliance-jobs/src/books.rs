@@ -13,8 +13,8 @@ use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs, TransferId};
 use node::{AccountEntryFilter, SystemClock};
 use payment_view::Ancestry;
 use reconciliation::{
-    Book, Break, Import, LATE_BOOKING_DAYS, LedgerEntry, Options, Part, Proof, ReconcileError, Record,
-    Report, Statement,
+    Book, Break, Import, ImportDraft, LATE_BOOKING_DAYS, LedgerEntry, Options, Part, Proof, ReconcileError,
+    Record, Report, Statement,
 };
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError};
@@ -24,10 +24,14 @@ const LEDGER_ENTRIES_MAX: usize = 8_000_000;
 /// An import that holds this many transfers stops looking for late bookings beyond the date window.
 const LATE_ENTRIES_MAX: usize = 2_000_000;
 const OPEN_BREAKS_MAX: usize = 500_000;
+/// All books together may keep the memory limit divided by this. The rest leaves room to load them again.
+const MEMORY_SHARE_DIVISOR: u64 = 6;
 /// A part shares its block with payments, which a large one would delay.
 const PART_BYTES_MAX: usize = 1 << 20;
 /// The limit on a record that cannot be split. A block holds less than 256 MiB.
 const UNSPLIT_BYTES_MAX: usize = 200 << 20;
+/// What a proof needs for each statement.
+const PROOF_ROW_BYTES: usize = 512;
 const UNREADABLE: ComplianceError = ComplianceError::Unreadable("a reconciliation record");
 /// The rules version from which every node reads records of version 2, and records in parts.
 const RECORD_VERSION_2_SINCE: u32 = 9;
@@ -71,7 +75,25 @@ pub struct StatementImport {
     /// The actor number of the user who imports them.
     pub actor: u64,
     /// Keeps other imports waiting until the work on this one has ended, even if its request is cancelled.
-    pub permit: Box<dyn Send + Sync>,
+    pub permit: Arc<dyn Send + Sync>,
+}
+
+/// What all steps of an import share. Each job holds it, and with it the permit.
+struct ImportScope {
+    account: AccountId,
+    options: Options,
+    _permit: Arc<dyn Send + Sync>,
+}
+
+/// What parsing and applying a record takes besides its JSON.
+fn loading_bytes(json_bytes: usize) -> usize {
+    json_bytes + json_bytes / 2
+}
+
+/// Waits for memory on a thread that may block.
+async fn reserve(bytes: usize) -> Result<(), ComplianceError> {
+    let reserved = compute(move || budget::reserve(bytes)).await?;
+    Ok(reserved.map_err(ReconcileError::from)?)
 }
 
 impl Service {
@@ -84,7 +106,10 @@ impl Service {
         let mut books = self.books.lock().await;
         let controls = self.node.controls();
         let started_at = controls.compliance().reconciliation_records(account.0, 0).next();
-        let cached = books.get(&account).filter(|(at, _)| *at == started_at);
+        if books.get(&account).is_some_and(|(at, _)| *at != started_at) {
+            books.remove(&account);
+        }
+        let cached = books.get(&account);
         let mut book: Arc<Book> = cached.map(|(_, book)| book.clone()).unwrap_or_default();
         let missing = controls
             .compliance()
@@ -108,7 +133,10 @@ impl Service {
                 .reconciliation_records(account.0, first)
                 .take(leading_count as usize)
                 .collect();
-            let mut json: Vec<u8> = Vec::new();
+            // Applying cannot stop halfway, so any refusal must come before the book leaves the cache.
+            let json_bytes = leading.len() * PART_BYTES_MAX + part.json.len();
+            reserve(json_bytes + loading_bytes(json_bytes)).await?;
+            let mut json: Vec<u8> = Vec::with_capacity(json_bytes);
             for leading_at in leading {
                 let bytes = self.stored_part(leading_at).await?;
                 json.extend_from_slice(Part::decode(&bytes).json);
@@ -141,7 +169,19 @@ impl Service {
     /// # Errors
     /// [`ComplianceError`].
     #[boxed]
-    pub async fn plan_import(&self, import: Arc<StatementImport>) -> Result<Import, ComplianceError> {
+    pub async fn plan_import(&self, import: StatementImport) -> Result<Import, ComplianceError> {
+        let StatementImport {
+            account,
+            statements,
+            options,
+            actor,
+            permit,
+        } = import;
+        let import = Arc::new(ImportScope {
+            account,
+            options,
+            _permit: permit,
+        });
         // Without the account keys, the references of transfers would merely be missing.
         self.node.key_set()?;
         let book = self.book(import.account).await?;
@@ -151,31 +191,37 @@ impl Service {
             .balance_at(import.account, TimestampNs::MAX)
             .await?
             .timestamp;
-        let (range, mut missing) = {
+        let (range, mut missing, draft) = {
             let (book, import) = (book.clone(), import.clone());
             compute(move || {
-                let range = book.ledger_range(&import.statements, &import.options);
-                (range, book.transfers_to_rematch(&import.statements))
+                let range = book.ledger_range(&statements, &import.options);
+                let missing = book.transfers_to_rematch(&statements)?;
+                let draft = ImportDraft::new(book, statements, &import.options, now)?;
+                Ok::<_, ReconcileError>((range, missing, draft))
             })
-            .await?
+            .await??
         };
         let is_needed = |id: u128| missing.remove(&id) || !book.knows_transfer(id);
-        let mut entries = self.ledger_entries(&import, range, read_until, is_needed).await?;
+        let mut draft = self
+            .add_period(&import, draft, range, read_until, is_needed)
+            .await?;
         let missing: Vec<TransferId> = missing.into_iter().map(TransferId).collect();
         for ids in missing.chunks(EVENTS_PER_REQUEST_MAX) {
             let transfers = self.node.transfers(ids.to_vec()).await?;
-            entries.extend(self.described_entries(&import, transfers).await?);
+            draft = self.add_transfers(&import, draft, transfers).await?;
         }
-        let account = import.account;
         let planned = compute(move || {
-            let mut plan =
-                book.plan_import(&import.statements, &entries, &import.options, now, import.actor)?;
-            drop(entries);
+            let _import = import;
+            let mut plan = draft.finish(actor)?;
             if let Some(record) = &mut plan.record {
                 record.set_read_until(read_until.0);
             }
-            let after = plan.record.as_ref().map(|record| Arc::new(book.preview(record)));
-            Ok::<_, ReconcileError>((plan, after.unwrap_or(book)))
+            let after = plan
+                .record
+                .as_ref()
+                .map(|record| book.preview(record))
+                .transpose()?;
+            Ok::<_, ReconcileError>((plan, after.map_or(book, Arc::new)))
         });
         let (mut plan, after) = planned.await??;
         if let Some(record) = &plan.record {
@@ -194,6 +240,34 @@ impl Service {
             true => Ok(()),
             false => Err(ReconcileError::RulesTooOld.into()),
         }
+    }
+
+    /// Refuses a record after which the books of all accounts would keep more than their share of memory.
+    ///
+    /// # Errors
+    /// [`ReconcileError::BooksTooLarge`].
+    #[boxed]
+    pub async fn check_growth(&self, account: AccountId, record: Arc<Record>) -> Result<(), ComplianceError> {
+        let book = self.book(account).await?;
+        let mut bytes = compute(move || book.growth_bytes(&record)).await?;
+        if bytes == 0 {
+            return Ok(());
+        }
+        let controls = self.node.controls();
+        let accounts: Vec<u128> = controls.compliance().clearing_accounts().collect();
+        for other in accounts {
+            let book = match self.book(AccountId(other)).await {
+                // One damaged book must not stop the work on the others.
+                Err(ComplianceError::Unreadable(_)) => continue,
+                loaded => loaded?,
+            };
+            bytes += compute(move || book.resident_bytes()).await?;
+        }
+        let max_bytes = (budget::Budget::of_process().shares.limit / MEMORY_SHARE_DIVISOR) as usize;
+        if bytes > max_bytes {
+            return Err(ReconcileError::BooksTooLarge { max_bytes }.into());
+        }
+        Ok(())
     }
 
     /// Compares a book's statements with the balances in the account's history.
@@ -219,6 +293,7 @@ impl Service {
                 debits.push(if debit < credit { -size } else { size });
             }
         }
+        reserve(debits.len() * PROOF_ROW_BYTES).await?;
         Ok(compute(move || book.prove(&debits)).await?)
     }
 
@@ -247,20 +322,23 @@ impl Service {
         Ok(found)
     }
 
-    async fn described_entries(
+    async fn add_transfers(
         &self,
-        import: &StatementImport,
+        import: &Arc<ImportScope>,
+        mut draft: ImportDraft,
         transfers: Vec<node::TransferView>,
-    ) -> Result<Vec<LedgerEntry>, ComplianceError> {
+    ) -> Result<ImportDraft, ComplianceError> {
         let ancestry = Ancestry::of(&self.node, &transfers).await?;
-        let (account, options) = (import.account, import.options.clone());
-        let describe = move || -> Vec<LedgerEntry> {
-            transfers
-                .iter()
-                .map(|view| entries::described(account, &options, view, &ancestry))
-                .collect()
+        let import = import.clone();
+        let add = move || -> Result<ImportDraft, ReconcileError> {
+            budget::checkpoint()?;
+            for view in &transfers {
+                let entry = entries::described(import.account, &import.options, view, &ancestry);
+                draft.add_transfers(&[entry])?;
+            }
+            Ok(draft)
         };
-        Ok(compute(describe).await?)
+        Ok(compute(add).await??)
     }
 
     /// Removes the references that at most 8,190 breaks have copied from transfers that were erased since.
@@ -311,7 +389,8 @@ impl Service {
     /// The actions that journal an import, each with its attachment. They must be submitted in order, and only the last has an effect.
     ///
     /// # Errors
-    /// [`ReconcileError::TooManyBreaks`], or [`ReconcileError::RulesTooOld`] if the record must be split but cannot be.
+    /// [`ReconcileError::TooManyBreaks`], [`ReconcileError::BooksTooLarge`], [`ReconcileError::Stopped`] if the request cannot
+    /// reserve the memory to load the record, or [`ReconcileError::RulesTooOld`] if the record must be split but cannot be.
     #[boxed]
     pub async fn import_commands(
         &self,
@@ -323,35 +402,39 @@ impl Service {
             let (count, max) = (report.open_breaks, OPEN_BREAKS_MAX);
             return Err(ReconcileError::TooManyBreaks { count, max }.into());
         }
+        let record = Arc::new(record);
+        self.check_growth(account, record.clone()).await?;
         let can_split = self.node.rules_version() >= RECORD_VERSION_2_SINCE;
         let (node, account) = (self.node.clone(), account.0);
-        let encode = move || -> Vec<(ComplianceAction, Vec<u8>)> {
+        let encode = move || -> Result<Vec<(ComplianceAction, Vec<u8>)>, ReconcileError> {
             let parts = record.to_parts(if can_split {
                 PART_BYTES_MAX
             } else {
                 UNSPLIT_BYTES_MAX
-            });
+            })?;
+            budget::reserve(loading_bytes(parts.iter().map(Vec::len).sum()))?;
             let mut commands = Vec::new();
             for (sequence, part) in (record.sequence()..).zip(parts) {
                 let action = ComplianceAction::Reconcile { account, sequence };
                 commands.push((action, node.encrypt_metadata(&part).to_vec()));
             }
-            commands
+            Ok(commands)
         };
-        let commands = compute(encode).await?;
+        let commands = compute(encode).await??;
         if commands.len() > 1 && !can_split {
             return Err(ReconcileError::RulesTooOld.into());
         }
         Ok(commands)
     }
 
-    async fn ledger_entries(
+    async fn add_period(
         &self,
-        import: &StatementImport,
+        import: &Arc<ImportScope>,
+        mut draft: ImportDraft,
         (first_day, last_day): (Date, Date),
         read_until: TimestampNs,
         mut is_needed: impl FnMut(u128) -> bool + Send,
-    ) -> Result<Vec<LedgerEntry>, ComplianceError> {
+    ) -> Result<ImportDraft, ComplianceError> {
         let start_of = |day: Date| {
             let nanoseconds = day
                 .to_zoned(import.options.zone.clone())
@@ -364,7 +447,7 @@ impl Service {
             ..oldest_first()
         };
         if filter.timestamp_max < filter.timestamp_min {
-            return Ok(Vec::new());
+            return Ok(draft);
         }
         let late_days = (LATE_BOOKING_DAYS - i64::from(import.options.window_days)).max(0);
         let window_end = last_day.saturating_sub(jiff::SignedDuration::from_hours(late_days * 24));
@@ -373,19 +456,22 @@ impl Service {
             debits: true,
             credits: true,
         };
-        let mut entries: Vec<LedgerEntry> = Vec::new();
+        let (mut count, mut is_late) = (0, false);
         loop {
             let page = self.node.query_transfers(Some(both_sides), filter).await?;
             let mut posted = page.items;
             posted.retain(|it| posts_money(&it.row) && is_needed(it.row.transfer.id.0));
-            entries.extend(self.described_entries(import, posted).await?);
-            if entries.len() > LEDGER_ENTRIES_MAX {
+            count += posted.len();
+            if count > LEDGER_ENTRIES_MAX {
                 return Err(ComplianceError::TooManyEntries(LEDGER_ENTRIES_MAX));
             }
             filter.after = page.next_cursor;
-            let is_late = entries.last().is_some_and(|it| it.date > window_end);
-            if filter.after.is_none() || (is_late && entries.len() > LATE_ENTRIES_MAX) {
-                return Ok(entries);
+            if let Some(last) = posted.last() {
+                is_late = entries::bare(import.account, &import.options.zone, last).date > window_end;
+            }
+            draft = self.add_transfers(import, draft, posted).await?;
+            if filter.after.is_none() || (is_late && count > LATE_ENTRIES_MAX) {
+                return Ok(draft);
             }
         }
     }

@@ -4,7 +4,7 @@
 
 use crate::books::{StatedText, Write, text_at};
 use crate::{AuthError, Gateway, Request};
-use compliance::{Service, StatementImport, Subject, SubjectText};
+use compliance::{ComplianceError, Service, StatementImport, Subject, SubjectText};
 use controls::compliance::{
     CaseStatus, CaseStep, ComplianceAction, ComplianceRefusal, ComplianceSetting, Counter, DECISIONS_SINCE,
     LimitSubject, Target,
@@ -522,37 +522,39 @@ impl Gateway {
     }
 
     /// Matches statements with a clearing account, and journals the result unless this is a dry run.
+    ///
+    /// Returns `None` if the book has changed meanwhile. The import then had no effect, and the caller repeats it.
     pub async fn reconcile(
         &self,
         request: Request<'_>,
         import: StatementImport,
         is_dry_run: bool,
-    ) -> Result<Report, AuthError> {
+    ) -> Result<Option<Report>, AuthError> {
         const OUTDATED: SubmitError =
             SubmitError::ControlsRefused(Refusal::Compliance(ComplianceRefusal::Outdated));
-        let (service, import) = (self.compliance_service(request)?, Arc::new(import));
-        'plan: loop {
-            let plan = self
-                .await_read(request.deadline, service.plan_import(import.clone()))
-                .await?;
-            let Some(record) = plan.record.filter(|_| !is_dry_run) else {
-                return Ok(plan.report);
-            };
-            let commands = service
-                .import_commands(import.account, record, &plan.report)
-                .await?;
-            for (action, attachment) in commands {
-                match self.record_compliance(request, action, attachment).await {
-                    Ok(_) => {}
-                    Err(AuthError::Submit(OUTDATED)) => continue 'plan,
-                    Err(error) => return Err(error),
+        let (service, account) = (self.compliance_service(request)?, import.account);
+        let plan = self
+            .await_read(request.deadline, service.plan_import(import))
+            .await?;
+        let Some(record) = plan.record.filter(|_| !is_dry_run) else {
+            return Ok(Some(plan.report));
+        };
+        let commands = service.import_commands(account, record, &plan.report).await?;
+        budget::begin_changes().map_err(|refusal| ComplianceError::Reconcile(refusal.into()))?;
+        for (action, attachment) in commands {
+            match self.record_compliance(request, action, attachment).await {
+                Ok(_) => {}
+                Err(AuthError::Submit(OUTDATED)) => {
+                    if let Some(allowance) = budget::Allowance::current() {
+                        allowance.set_phase(budget::Phase::Reading);
+                    }
+                    return Ok(None);
                 }
+                Err(error) => return Err(error),
             }
-            // The import is final. Loading it now spares the next read, whose deadline is shorter.
-            let _loaded = self
-                .await_read(request.deadline, service.book(import.account))
-                .await;
-            return Ok(plan.report);
         }
+        // The import is final. Loading it now spares the next read, whose deadline is shorter.
+        let _loaded = self.await_read(request.deadline, service.book(account)).await;
+        Ok(Some(plan.report))
     }
 }

@@ -3,6 +3,7 @@
 use super::Book;
 use super::record::StatementHeader;
 use crate::ReconcileError;
+use budget::checkpoint;
 use jiff::civil::Date;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,12 +50,14 @@ impl Book {
         let current = self.current_statements();
         let mut in_force: BTreeMap<Key<'_>, (usize, &StatementHeader)> = BTreeMap::new();
         for &(index, header) in &current {
+            checkpoint()?;
             in_force.extend(keys(header).map(|key| (key, (index, header))));
         }
         let all = current.iter().map(|(_, it)| *it).chain(new);
         let closings: BTreeSet<_> = all.filter_map(|it| Some((it.last_day, it.closing?.0))).collect();
         let mut superseded: BTreeSet<usize> = BTreeSet::new();
         for (index, header) in (self.statements.len()..).zip(new) {
+            checkpoint()?;
             let follows_another = header
                 .opening
                 .is_some_and(|it| closings.contains(&(header.last_day, it.0)));

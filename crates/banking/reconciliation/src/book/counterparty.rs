@@ -1,6 +1,7 @@
 //! Decides whether the bank and the ledger name the same payer or payee.
 
 use super::intake::{account_key, shorten};
+use crate::memory::Texts;
 use serde::{Deserialize, Serialize};
 
 /// Legal forms, titles and placeholders, which identify nobody.
@@ -41,11 +42,33 @@ const IGNORED_WORDS: [&str; 30] = [
 const FIELD_WIDTHS: [usize; 13] = [18, 20, 22, 24, 27, 30, 32, 33, 35, 40, 54, 70, 140];
 
 /// The payee of money that leaves the bank account, or the payer of money that arrives. The default is unknown.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counterparty {
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "Fields", into = "Fields")]
+pub struct Counterparty(Texts);
+
+#[derive(Serialize, Deserialize)]
+struct Fields {
     /// Lowercase ASCII words, separated by spaces. A word that may be incomplete ends with a full stop.
     name: String,
     account: String,
+}
+
+impl From<Fields> for Counterparty {
+    fn from(Fields { name, account }: Fields) -> Self {
+        if name.is_empty() && account.is_empty() {
+            return Self::default();
+        }
+        Self(Texts::from_iter([name, account]))
+    }
+}
+
+impl From<Counterparty> for Fields {
+    fn from(party: Counterparty) -> Self {
+        Self {
+            name: party.name().to_owned(),
+            account: party.account().to_owned(),
+        }
+    }
 }
 
 impl Counterparty {
@@ -54,7 +77,7 @@ impl Counterparty {
     pub fn new(name: Option<&str>, account: Option<&str>) -> Self {
         let words = words_of(&shorten(name.unwrap_or_default().trim()));
         let account = account.filter(|text| text.contains(|c: char| c.is_ascii_digit()));
-        Self {
+        Self::from(Fields {
             // Banks write an umlaut with or without an `e`.
             name: words
                 .join(" ")
@@ -64,27 +87,39 @@ impl Counterparty {
             account: account_key(&shorten(account.unwrap_or_default()))
                 .trim_start_matches('0')
                 .to_owned(),
-        }
+        })
     }
 
     pub(super) fn is_unknown(&self) -> bool {
-        self.name.is_empty() && self.account.is_empty()
+        self.0.is_empty()
+    }
+
+    pub(super) fn heap_bytes(&self) -> usize {
+        self.0.heap_bytes()
+    }
+
+    fn name(&self) -> &str {
+        self.0.first().unwrap_or_default()
+    }
+
+    fn account(&self) -> &str {
+        self.0.iter().nth(1).unwrap_or_default()
     }
 
     /// The accounts decide, or else the names. Returns `None` if neither can be compared.
     pub(super) fn is_same(&self, other: &Self) -> Option<bool> {
-        if !self.account.is_empty() && !other.account.is_empty() {
-            if self.account.ends_with(&other.account) || other.account.ends_with(&self.account) {
+        let (account, other_account) = (self.account(), other.account());
+        if !account.is_empty() && !other_account.is_empty() {
+            if account.ends_with(other_account) || other_account.ends_with(account) {
                 return Some(true);
             }
             // A domestic number need not be the end of its IBAN.
-            if self.account.starts_with(char::is_alphabetic) == other.account.starts_with(char::is_alphabetic)
-            {
+            if account.starts_with(char::is_alphabetic) == other_account.starts_with(char::is_alphabetic) {
                 return Some(false);
             }
         }
-        (!self.name.is_empty() && !other.name.is_empty())
-            .then(|| abbreviates(&self.name, &other.name) || abbreviates(&other.name, &self.name))
+        (!self.name().is_empty() && !other.name().is_empty())
+            .then(|| abbreviates(self.name(), other.name()) || abbreviates(other.name(), self.name()))
     }
 }
 

@@ -1,8 +1,9 @@
 //! Plans an import: admits the new statements, matches them together with the open breaks, and finds gaps.
 
 use super::intake::{self, Admitted, shorten, transfer_item};
-use super::late_notices::{self, RestoredMatch};
+use super::late_notices::{self, Notified, RestoredMatch};
 use super::matching::{self, Outcome};
+use super::notices::NoticeIndex;
 use super::record::{
     Change, Finding, ImportChange, Item, Match, MatchAmounts, MinorBalance, Notice, Rule, Source,
     StatementHeader, Terms, TransferId,
@@ -11,9 +12,12 @@ use super::{
     Book, BreakKind, EPOCH, Import, LedgerEntry, Options, Origin, Report, add_days, notices, utc_date,
 };
 use crate::amount::format_signed;
-use crate::{Entry, ReconcileError, Statement};
+use crate::{Entry, ReconcileError, Statement, memory};
+use budget::{Refusal, checkpoint};
 use jiff::civil::Date;
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
+use std::sync::Arc;
 
 /// How far beyond the statements [`Book::ledger_range`] looks for late and backdated bookings.
 pub const LATE_BOOKING_DAYS: i64 = 31;
@@ -26,10 +30,9 @@ impl Book {
     #[must_use]
     pub fn ledger_range(&self, statements: &[Statement], options: &Options) -> (Date, Date) {
         let selected = intake::select(statements, options);
-        let periods = selected.iter().filter_map(|statement| statement.period());
-        let entry_dates = selected
-            .iter()
-            .flat_map(|statement| statement.booked_entries().filter_map(Entry::date));
+        let selected = selected.iter().map(|at| &statements[*at]);
+        let periods = selected.clone().filter_map(Statement::period);
+        let entry_dates = selected.flat_map(|statement| statement.booked_entries().filter_map(Entry::date));
         // The days between the last imported statement and these must be covered too.
         let covered_until = self.statements.iter().map(|header| header.last_day).max();
         let dates = periods
@@ -54,8 +57,10 @@ impl Book {
     }
 
     /// The transfers that [`Book::plan_import`] needs whatever their day: the open breaks, and those that a correction or a notification could free.
-    #[must_use]
-    pub fn transfers_to_rematch(&self, statements: &[Statement]) -> BTreeSet<u128> {
+    ///
+    /// # Errors
+    /// Fails if the request is stopped.
+    pub fn transfers_to_rematch(&self, statements: &[Statement]) -> Result<BTreeSet<u128>, ReconcileError> {
         let days: BTreeSet<Date> = statements
             .iter()
             .filter(|it| !it.is_notification)
@@ -65,20 +70,18 @@ impl Book {
         let same_day: BTreeSet<usize> = (0..self.statements.len())
             .filter(|index| days.contains(&self.statements[*index].last_day))
             .collect();
-        let settled = self
-            .settlements_of(&same_day)
-            .into_iter()
-            .chain(self.notified_matches(statements))
-            .flat_map(|(_, it)| it.legs);
         let open = self.open.values().map(|open| open.finding.item.source);
-        settled
-            .map(|leg| leg.source)
-            .chain(open)
-            .filter_map(Source::transfer)
-            .collect()
+        let mut transfers: BTreeSet<u128> = open.filter_map(Source::transfer).collect();
+        let notified = Notified::new(statements)?;
+        for found in self.settlements_of(&same_day).chain(notified.matches(self)) {
+            let (_, settlement) = found?;
+            transfers.extend(settlement.legs.iter().filter_map(|leg| leg.source.transfer()));
+        }
+        Ok(transfers)
     }
 
-    /// Plans to import statements and to match them, and the open breaks, with the ledger's entries.
+    /// Plans to import statements and to match them, and the open breaks, with the ledger's entries. It copies its input, so a
+    /// large import uses an [`ImportDraft`] instead.
     ///
     /// `ledger_entries` must contain every posted transfer in [`Book::ledger_range`] that the book does not know, and
     /// [`Book::transfers_to_rematch`]. The report has no `balance` yet. With no statements, only the open breaks are matched again.
@@ -94,77 +97,25 @@ impl Book {
         now_ns: u64,
         actor: u64,
     ) -> Result<Import, ReconcileError> {
-        let selected = intake::select(statements, options);
-        let terms = intake::agree_terms(self.terms.as_ref(), statements, &selected, options)?;
-        let mut plan = Plan {
-            book: self,
-            terms: &terms,
-            change: ImportChange::default(),
-            report: Report {
-                bank_account: terms.bank_account.clone(),
-                statements_skipped: statements.len() - selected.len(),
-                open_breaks: self.open.len(),
-                ..Report::default()
-            },
-            last_break_id: self.last_break_id,
-        };
-        let payments = plan.admit(&selected, options, utc_date(now_ns))?;
-        plan.update_gaps();
-        let mut candidates = plan.earlier_candidates();
-        candidates.extend(payments.into_iter().map(Candidate::new));
-        plan.apply_notices(&mut candidates, statements, ledger_entries);
-        self.add_transfers(&mut candidates, ledger_entries);
-        plan.match_items(&candidates, options.window_days);
-
-        let Plan {
-            mut change,
-            mut report,
-            ..
-        } = plan;
-        let has_new_file = !change.statements.is_empty() || !change.notifications.is_empty();
-        if !has_new_file && change.matches.is_empty() && change.opened.is_empty() && change.cleared.is_empty()
-        {
-            return Ok(Import { record: None, report });
-        }
-        count_changes(&change, &mut report);
-        change.terms = Some(terms).filter(|terms| Some(terms) != self.terms.as_ref());
-        Ok(Import {
-            record: Some(self.record(Change::Import(Box::new(change)), now_ns, actor)),
-            report,
-        })
-    }
-
-    /// Gives the candidates their current text, and adds the entries that the book has not seen, in an order that does not depend on
-    /// the caller's.
-    fn add_transfers(&self, candidates: &mut Vec<Candidate>, entries: &[LedgerEntry]) {
-        let mut by_id: BTreeMap<u128, &LedgerEntry> =
-            entries.iter().map(|entry| (entry.transfer_id, entry)).collect();
-        for Candidate { item, .. } in candidates.iter_mut() {
-            if let Some(entry) = item.source.transfer().and_then(|id| by_id.remove(&id)) {
-                let stored = std::mem::replace(item, transfer_item(entry));
-                // After an erasure, only the book has the references.
-                if item.references.is_empty() {
-                    item.references = stored.references;
-                }
-            }
-        }
-        by_id.retain(|id, entry| entry.amount > 0 && !self.knows_transfer(*id));
-        let mut items: Vec<Item> = by_id.into_values().map(transfer_item).collect();
-        items.sort_by_key(|item| item.date);
-        candidates.extend(items.into_iter().map(Candidate::new));
+        let mut draft = ImportDraft::new(Arc::new(self.clone()), statements.to_vec(), options, now_ns)?;
+        draft.add_transfers(ledger_entries)?;
+        draft.finish(actor)
     }
 }
 
 /// An item to match.
 struct Candidate {
-    item: Item,
+    item: Arc<Item>,
     /// Its break, if that is already open.
     break_id: Option<u64>,
 }
 
 impl Candidate {
-    fn new(item: Item) -> Self {
-        Self { item, break_id: None }
+    fn new(item: impl Into<Arc<Item>>) -> Self {
+        Self {
+            item: item.into(),
+            break_id: None,
+        }
     }
 }
 
@@ -184,15 +135,133 @@ fn count_changes(change: &ImportChange, report: &mut Report) {
     report.open_breaks = report.open_breaks + report.breaks_opened - report.breaks_cleared;
 }
 
-struct Plan<'a> {
-    book: &'a Book,
-    terms: &'a Terms,
+/// [`Book::plan_import`] in steps. It frees the statements before it takes the ledger's entries, and keeps both in a compact form.
+pub struct ImportDraft {
+    book: Arc<Book>,
+    terms: Terms,
+    window_days: u32,
+    now_ns: u64,
     change: ImportChange,
     report: Report,
     last_break_id: u64,
+    notified: Notified,
+    candidates: Vec<Candidate>,
+    /// The positions of the transfers among `candidates`, by id.
+    earlier_transfers: BTreeMap<u128, usize>,
+    /// The ledger's other entries.
+    transfers: Vec<Arc<Item>>,
 }
 
-impl Plan<'_> {
+impl ImportDraft {
+    /// Admits the statements.
+    ///
+    /// # Errors
+    /// Fails like [`Book::plan_import`], or if the request is stopped.
+    pub fn new(
+        book: Arc<Book>,
+        statements: Vec<Statement>,
+        options: &Options,
+        now_ns: u64,
+    ) -> Result<Self, ReconcileError> {
+        let selected = intake::select(&statements, options);
+        let terms = intake::agree_terms(book.terms.as_ref(), &statements, &selected, options)?;
+        let mut draft = Self {
+            window_days: options.window_days,
+            now_ns,
+            change: ImportChange::default(),
+            report: Report {
+                bank_account: terms.bank_account.clone(),
+                statements_skipped: statements.len() - selected.len(),
+                open_breaks: book.open.len(),
+                ..Report::default()
+            },
+            last_break_id: book.last_break_id,
+            notified: Notified::new(&statements)?,
+            candidates: Vec::new(),
+            earlier_transfers: BTreeMap::new(),
+            transfers: Vec::new(),
+            book,
+            terms,
+        };
+        let new = draft.admit(&statements, &selected, options)?;
+        let payments = draft.take_payments(statements, &new)?;
+        draft.update_gaps()?;
+        draft.candidates = draft.earlier_candidates()?;
+        for (at, it) in draft.candidates.iter().enumerate() {
+            checkpoint()?;
+            draft
+                .earlier_transfers
+                .extend(it.item.source.transfer().map(|id| (id, at)));
+        }
+        memory::extend(&mut draft.candidates, payments.into_iter().map(Candidate::new))?;
+        Ok(draft)
+    }
+
+    /// Takes some of the ledger's entries, in any order. Those that are candidates already get their current text.
+    ///
+    /// # Errors
+    /// Fails if the request is stopped.
+    pub fn add_transfers(&mut self, entries: &[LedgerEntry]) -> Result<(), ReconcileError> {
+        for entry in entries {
+            checkpoint()?;
+            let mut item = transfer_item(entry);
+            let Some(at) = self.earlier_transfers.remove(&entry.transfer_id) else {
+                memory::push(&mut self.transfers, Arc::new(item))?;
+                continue;
+            };
+            let stored = &mut self.candidates[at].item;
+            // After an erasure, only the book has the references.
+            if item.references.is_empty() {
+                item.references.clone_from(&stored.references);
+            }
+            *stored = Arc::new(item);
+        }
+        Ok(())
+    }
+
+    /// Matches the entries.
+    ///
+    /// # Errors
+    /// Fails if the request is stopped.
+    pub fn finish(mut self, actor: u64) -> Result<Import, ReconcileError> {
+        let mut candidates = std::mem::take(&mut self.candidates);
+        let mut transfers = std::mem::take(&mut self.transfers);
+        // The result must not depend on the caller's order.
+        transfers.sort_by_key(|it| it.source.transfer());
+        transfers.dedup_by_key(|it| it.source);
+        self.apply_notices(&mut candidates, &transfers)?;
+        let first_new = candidates.len();
+        for item in transfers {
+            checkpoint()?;
+            if item.amount > 0
+                && !item
+                    .source
+                    .transfer()
+                    .is_some_and(|id| self.book.knows_transfer(id))
+            {
+                memory::push(&mut candidates, Candidate::new(item))?;
+            }
+        }
+        candidates[first_new..].sort_by_cached_key(|it| it.item.date);
+        self.match_items(candidates)?;
+
+        let (mut change, mut report) = (self.change, self.report);
+        let has_new_file = !change.statements.is_empty() || !change.notifications.is_empty();
+        if !has_new_file && change.matches.is_empty() && change.opened.is_empty() && change.cleared.is_empty()
+        {
+            return Ok(Import { record: None, report });
+        }
+        count_changes(&change, &mut report);
+        change.terms = Some(self.terms).filter(|terms| Some(terms) != self.book.terms.as_ref());
+        let record = self
+            .book
+            .record(Change::Import(Box::new(change)), self.now_ns, actor);
+        Ok(Import {
+            record: Some(record),
+            report,
+        })
+    }
+
     /// The statements that are in force after the import, with their positions.
     fn headers(&self) -> impl Iterator<Item = (usize, &StatementHeader)> {
         let all = self
@@ -217,21 +286,25 @@ impl Plan<'_> {
             id,
             kind,
             counterpart: None,
-            item,
+            item: item.into(),
         });
     }
 
-    /// Adds the statements that are new, and returns their payments.
+    /// Adds the new notifications and the headers of the new statements. Returns the positions of those statements.
     fn admit(
         &mut self,
-        statements: &[&Statement],
+        statements: &[Statement],
+        selected: &[usize],
         options: &Options,
-        today: Date,
-    ) -> Result<Vec<Item>, ReconcileError> {
+    ) -> Result<Vec<usize>, ReconcileError> {
+        let today = utc_date(self.now_ns);
         let mut file_order: BTreeMap<String, usize> = BTreeMap::new();
         let mut new = Vec::new();
-        for (position, statement) in statements.iter().enumerate() {
-            let (content, parties) = (intake::content(statement), intake::parties(statement));
+        let mut notices = self.index_notices(statements, today)?;
+        for &position in selected {
+            checkpoint()?;
+            let statement = &statements[position];
+            let (content, parties) = (intake::content(statement)?, intake::parties(statement)?);
             // A statement that an earlier release imported is known by its content alone.
             let key = if self.book.contents.contains(&content) {
                 content.clone()
@@ -245,48 +318,116 @@ impl Plan<'_> {
             }
             let admitted = Admitted {
                 statement,
-                index: self.book.statements.len() + self.change.statements.len(),
-                terms: self.terms,
+                terms: &self.terms,
                 period: statement.period().unwrap_or((today, today)),
             };
             if statement.is_notification {
                 self.change.notifications.push(key);
                 let entries = admitted.notices()?;
-                if notices::is_correction(&entries, self.book.notices.iter().chain(&self.change.notices)) {
+                if notices.is_corrected_by(&entries)? {
                     return Err(ReconcileError::ConflictingNotification {
                         id: shorten(&statement.id),
                     });
                 }
-                self.change.notices.extend(entries);
+                for (digest, notice) in entries {
+                    checkpoint()?;
+                    // Within a file, an entry belongs to the last notification that lists it.
+                    if let Some(earlier) = self.change.notices.get(&digest)
+                        && self.book.notices.get(&digest) != Some(earlier)
+                    {
+                        notices.listed_with(earlier).remove(&digest);
+                    }
+                    if selected.last() != Some(&position) {
+                        notices.insert(&digest, &notice)?;
+                    }
+                    self.change.notices.insert(digest, notice);
+                }
                 continue;
             }
-            self.change
-                .statements
-                .push(admitted.header(content, parties, &options.zone)?);
-            new.push(admitted);
+            memory::push(
+                &mut self.change.statements,
+                admitted.header(content, parties, &options.zone)?,
+            )?;
+            new.push(position);
         }
         self.change.superseded = self.book.superseded_by(&self.change.statements, &file_order)?;
-        new.retain(|it| !self.change.superseded.contains(&it.index));
+        Ok(new)
+    }
+
+    /// Indexes the book's notices of the days that the file's notifications cover.
+    fn index_notices(&self, statements: &[Statement], today: Date) -> Result<NoticeIndex, Refusal> {
+        let mut days = BTreeSet::new();
+        for notification in statements.iter().filter(|it| it.is_notification) {
+            let last_day = notification.period().map_or(today, |(_, last)| last);
+            days.extend(
+                notification
+                    .booked_entries()
+                    .map(|it| it.date().unwrap_or(last_day)),
+            );
+        }
+        let mut index = NoticeIndex::default();
+        for (digest, notice) in &self.book.notices {
+            if days.contains(&notice.entry.date) {
+                index.insert(digest, notice)?;
+            }
+        }
+        Ok(index)
+    }
+
+    /// Converts the new statements that are in force, and frees each entry as it goes.
+    fn take_payments(
+        &mut self,
+        mut statements: Vec<Statement>,
+        new: &[usize],
+    ) -> Result<Vec<Arc<Item>>, ReconcileError> {
         let mut payments = Vec::new();
-        for admitted in new {
-            let statement = admitted.statement;
-            payments.extend(admitted.payments()?);
-            if let Some((kind, item)) = admitted.balance_break()? {
+        for (number, &at) in new.iter().enumerate() {
+            checkpoint()?;
+            let (header, index) = (
+                &self.change.statements[number],
+                self.book.statements.len() + number,
+            );
+            if self.change.superseded.contains(&index) {
+                continue;
+            }
+            let (terms, period) = (&self.terms, (header.first_day, header.last_day));
+            let statement = &mut statements[at];
+            let balance_break = Admitted {
+                statement,
+                terms,
+                period,
+            }
+            .balance_break(index);
+            let entries = std::mem::take(&mut statement.entries);
+            let admitted = Admitted {
+                statement,
+                terms,
+                period,
+            };
+            for (position, entry) in entries.into_iter().enumerate() {
+                if entry.is_pending {
+                    self.report.pending_entries += 1;
+                    continue;
+                }
+                self.report.entries += 1;
+                admitted.payments(Source::Entry(index, position), &entry, |item| {
+                    memory::push(&mut payments, Arc::new(item))
+                })?;
+            }
+            if let Some((kind, item)) = balance_break? {
                 self.open_balance_break(kind, item);
             }
-            let booked = statement.booked_entries().count();
-            self.report.entries += booked;
-            self.report.pending_entries += statement.entries.len() - booked;
         }
         Ok(payments)
     }
 
     /// Opens a break for each new gap, and clears those that a late statement has come between.
-    fn update_gaps(&mut self) {
+    fn update_gaps(&mut self) -> Result<(), Refusal> {
         let mut ordered: Vec<(usize, &StatementHeader)> = self.headers().collect();
         ordered.sort_by_key(|(_, header)| header.order());
         let mut gaps = BTreeMap::new();
         for ((before_index, before), (after_index, after)) in ordered.iter().zip(ordered.iter().skip(1)) {
+            checkpoint()?;
             let (Some(closing), Some(opening)) = (before.closing, after.opening) else {
                 continue;
             };
@@ -299,7 +440,8 @@ impl Plan<'_> {
                 before.last_day,
                 text(closing.0),
                 text(opening.0)
-            );
+            )
+            .into();
             let side = self.terms.side_of(opening.0.saturating_sub(closing.0));
             let source = Source::Gap(*before_index, *after_index);
             let item = Item::new(source, side, opening.0.abs_diff(closing.0), after.first_day);
@@ -312,16 +454,19 @@ impl Plan<'_> {
             }
         }
         for (pair, item) in gaps {
+            checkpoint()?;
             if !self.book.known_gaps.contains(&pair) {
                 self.open_balance_break(BreakKind::BalanceGap, item);
             }
         }
+        Ok(())
     }
 
     /// The entries that are open breaks, and those that were matched with a superseded statement. That statement's own are dropped.
-    fn earlier_candidates(&mut self) -> Vec<Candidate> {
+    fn earlier_candidates(&mut self) -> Result<Vec<Candidate>, Refusal> {
         let mut candidates = Vec::new();
         for (id, open) in &self.book.open {
+            checkpoint()?;
             let item = &open.finding.item;
             match item.source {
                 Source::Gap(..) => {}
@@ -333,129 +478,157 @@ impl Plan<'_> {
                 }),
             }
         }
-        for (id, settlement) in self.book.settlements_of(&self.change.superseded) {
+        for found in self.book.settlements_of(&self.change.superseded) {
+            let (id, settlement) = found?;
             self.change.undone.push(id);
             let freed = settlement
-                .items()
+                .items()?
                 .into_iter()
                 .filter(|item| !item.source.is_in(&self.change.superseded));
-            candidates.extend(freed.map(Candidate::new));
+            memory::extend(&mut candidates, freed.map(Candidate::new))?;
         }
-        candidates
+        Ok(candidates)
     }
 
     /// The matches that the new notices may describe.
-    fn matches_to_check(&self, statements: &[Statement], ledger: &[LedgerEntry]) -> Vec<RestoredMatch> {
+    fn matches_to_check(&self, ledger: &[Arc<Item>]) -> Result<Vec<RestoredMatch>, Refusal> {
+        let mut matches = Vec::new();
         if self.change.notices.is_empty() {
-            return Vec::new();
+            return Ok(matches);
         }
-        let ledger: BTreeMap<u128, &LedgerEntry> = ledger.iter().map(|it| (it.transfer_id, it)).collect();
         let undone: BTreeSet<u64> = self.change.undone.iter().copied().collect();
-        let matches = self.book.notified_matches(statements).into_iter();
-        matches
-            .filter(|(id, _)| !undone.contains(id))
-            .map(|(id, it)| RestoredMatch::new(id, &it, &ledger))
-            .collect()
+        for found in self.notified.matches(&self.book) {
+            let (id, settlement) = found?;
+            if !undone.contains(&id) {
+                memory::push(&mut matches, RestoredMatch::new(id, &settlement, ledger)?)?;
+            }
+        }
+        Ok(matches)
     }
 
     /// Replaces statement entries with the payments that a notification lists for them, and undoes the matches that these contradict.
     fn apply_notices(
         &mut self,
         candidates: &mut Vec<Candidate>,
-        statements: &[Statement],
-        ledger: &[LedgerEntry],
-    ) {
+        ledger: &[Arc<Item>],
+    ) -> Result<(), Refusal> {
         let known = &self.book.notices;
         self.change
             .notices
             .retain(|digest, _| !known.contains_key(digest));
         if known.is_empty() && self.change.notices.is_empty() {
-            return;
+            return Ok(());
         }
         let first_day = self.change.statements.iter().map(|header| header.first_day).min();
         self.change.notices_kept_from = first_day.map(|day| add_days(day, -LATE_BOOKING_DAYS));
-        let all: Vec<&Notice> = known.values().chain(self.change.notices.values()).collect();
-        let matches = self.matches_to_check(statements, ledger);
+        let all: Vec<&Notice> = known
+            .values()
+            .chain(self.change.notices.values())
+            .map(Arc::as_ref)
+            .collect();
+        let matches = self.matches_to_check(ledger)?;
         let matched = matches.iter().flat_map(|it| &it.entries);
-        let items: Vec<&Item> = candidates.iter().map(|it| &it.item).chain(matched).collect();
+        let items: Vec<&Item> = candidates.iter().map(|it| &*it.item).chain(matched).collect();
         let mut described = notices::describe(&all, &items, |item, notice| {
             notice >= known.len() || candidates.get(item).is_some_and(|it| it.break_id.is_none())
-        });
+        })?;
         let mut position = candidates.len();
         for (index, candidate) in std::mem::take(candidates).into_iter().enumerate() {
             match described.remove(&index) {
                 Some(payments) => {
                     self.change.cleared.extend(candidate.break_id);
-                    candidates.extend(payments.into_iter().map(Candidate::new));
+                    memory::extend(candidates, payments.into_iter().map(Candidate::new))?;
                 }
-                None => candidates.push(candidate),
+                None => memory::push(candidates, candidate)?,
             }
         }
         for restored in matches {
+            checkpoint()?;
             let (id, end) = (restored.id, position + restored.entries.len());
             let notified = (position..end).map(|index| described.remove(&index)).collect();
             position = end;
-            if let Some(freed) = restored.check(notified, self.terms.side_of(-1)) {
+            if let Some(freed) = restored.check(notified, self.terms.side_of(-1))? {
                 self.change.undone.push(id);
-                candidates.extend(freed.into_iter().map(Candidate::new));
+                memory::extend(candidates, freed.into_iter().map(Candidate::new))?;
             }
         }
+        Ok(())
     }
 
     /// Matches the candidates, and turns the leftovers into breaks.
-    fn match_items(&mut self, candidates: &[Candidate], window_days: u32) {
-        let items: Vec<&Item> = candidates.iter().map(|it| &it.item).collect();
-        let outcomes = matching::run(&items, window_days, self.terms.side_of(-1));
+    fn match_items(&mut self, candidates: Vec<Candidate>) -> Result<(), Refusal> {
+        // Break ids start at 1, so they need no more room than the items' pointers.
+        let mut ids: Vec<_> = candidates
+            .iter()
+            .map(|it| it.break_id.and_then(NonZeroU64::new))
+            .collect();
+        let mut items = memory::collect(candidates.into_iter().map(|it| Some(it.item)))?;
+        let borrowed = memory::collect(items.iter().flatten().map(Arc::as_ref))?;
+        let outcomes = matching::run(&borrowed, self.window_days, self.terms.side_of(-1))?;
 
-        let mut ids: Vec<Option<u64>> = Vec::new();
         let first_day = self.headers().map(|(_, header)| header.first_day).min();
         let last_day = self.headers().map(|(_, header)| header.last_day).max();
-        for (Candidate { item, break_id }, outcome) in candidates.iter().zip(&outcomes) {
+        for ((item, id), outcome) in borrowed.into_iter().zip(&mut ids).zip(&outcomes) {
             // A transfer outside the statements' period is not overdue, unless a statement names it.
             let is_due = item.source.origin() == Origin::Statement
                 || (first_day..=last_day).contains(&Some(item.date));
             let is_break = matches!(outcome, Outcome::Open(_, link) if is_due || link.is_some());
-            ids.push(break_id.or_else(|| is_break.then(|| self.next_break_id())));
+            if is_break && id.is_none() {
+                *id = NonZeroU64::new(self.next_break_id());
+            }
         }
 
-        for (index, outcome) in outcomes.iter().enumerate() {
-            if let Outcome::Matched(rule, others) = outcome {
-                self.add_match(items[index], *rule, others.iter().map(|other| items[*other]));
+        // Each item is freed once it is recorded, which makes room for the record.
+        let mut take = |index: usize| items[index].take().expect("an item has one outcome");
+        for (index, outcome) in outcomes.into_iter().enumerate() {
+            checkpoint()?;
+            if let Outcome::Matched(rule, others) = &outcome {
+                let others: Vec<_> = others.iter().map(|other| take(*other)).collect();
+                self.add_match(&take(index), *rule, &others)?;
             }
-            let Some(id) = ids[index] else { continue };
-            let Outcome::Open(kind, link) = *outcome else {
+            let Some(id) = ids[index].map(u64::from) else {
+                continue;
+            };
+            let Outcome::Open(kind, link) = outcome else {
                 self.change.cleared.push(id);
                 continue;
             };
-            let counterpart = link.and_then(|other| ids[other]);
+            let counterpart = link.and_then(|other| ids[other as usize]).map(u64::from);
             match self.book.open.get(&id).map(|open| &open.finding) {
-                None => self.change.opened.push(Finding {
-                    id,
-                    kind,
-                    counterpart,
-                    item: items[index].stored(),
-                }),
+                None => {
+                    let finding = Finding {
+                        id,
+                        kind,
+                        counterpart,
+                        item: take(index).stored(),
+                    };
+                    memory::push(&mut self.change.opened, finding)?;
+                }
                 Some(finding) if (finding.kind, finding.counterpart) != (kind, counterpart) => {
                     self.change.reclassified.push((id, kind, counterpart));
                 }
                 Some(_) => {}
             }
         }
+        Ok(())
     }
 
-    fn add_match<'i>(&mut self, entry: &'i Item, rule: Rule, others: impl Iterator<Item = &'i Item>) {
-        let (ours, further): (Vec<&Item>, Vec<&Item>) =
-            others.partition(|it| it.source.origin() == Origin::Ledger);
+    fn add_match(&mut self, entry: &Item, rule: Rule, others: &[Arc<Item>]) -> Result<(), Refusal> {
+        let (ours, further): (Vec<&Item>, Vec<&Item>) = others
+            .iter()
+            .map(Arc::as_ref)
+            .partition(|it| it.source.origin() == Origin::Ledger);
         if let Some(outline) = late_notices::outline(entry, &ours) {
-            self.change.outlines.push((self.change.matches.len(), outline));
+            memory::push(&mut self.change.outlines, (self.change.matches.len(), outline))?;
         }
         let transfers = ours.iter().filter_map(|it| it.source.transfer()).map(TransferId);
-        self.change
-            .matches
-            .push(Match(entry.source, rule, transfers.collect()));
+        memory::push(
+            &mut self.change.matches,
+            Match(entry.source, rule, transfers.collect()),
+        )?;
         let sources = further.iter().map(|it| it.source).collect();
         let all = std::iter::once(entry).chain(ours).chain(further);
         let amounts = all.map(|it| (MinorBalance(it.signed()), it.date)).collect();
-        self.change.amounts.push(MatchAmounts(amounts, sources));
+        memory::push(&mut self.change.amounts, MatchAmounts(amounts, sources))
     }
 }

@@ -6,14 +6,17 @@
 use super::record::{Digest, Item, MinorBalance, Notice, Source, StatementHeader, Terms, TransferId};
 use super::{BreakKind, Counterparty, LedgerEntry, Options};
 use crate::check::balance_problem;
+use crate::memory::{self, Texts};
 use crate::references::{BATCH_PREFIX, reference};
 use crate::statement::join_words;
 use crate::{Amount, Balance, Detail, Entry, Format, ReconcileError, Statement};
 use aws_lc_rs::digest::{Context, SHA256};
+use budget::{Refusal, checkpoint};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::sync::Arc;
 
 /// The length at which a stored description, id or reference is cut.
 const TEXT_CHARS_MAX: usize = 200;
@@ -39,20 +42,24 @@ pub(super) fn account_key(account: &str) -> String {
     iban.unwrap_or_else(|| compact(account))
 }
 
-/// The statements of the bank account that the options name, or all of them. Those in other currencies are left out, unless
-/// nothing would remain.
-pub(super) fn select<'a>(statements: &'a [Statement], options: &Options) -> Vec<&'a Statement> {
+/// The positions of the statements of the bank account that the options name, or of all. Those in other currencies are left out,
+/// unless nothing would remain.
+pub(super) fn select(statements: &[Statement], options: &Options) -> Vec<usize> {
     let wanted = options.bank_account.as_deref().map(account_key);
-    let is_wanted = |statement: &&Statement| {
+    let is_wanted = |at: &usize| {
         wanted
             .as_ref()
-            .is_none_or(|key| *key == account_key(&statement.account))
+            .is_none_or(|key| *key == account_key(&statements[*at].account))
     };
-    let has_currency = |statement: &&Statement| {
-        let currencies = statement.currencies().next().zip(options.currency.as_deref());
+    let has_currency = |at: &usize| {
+        let currencies = statements[*at]
+            .currencies()
+            .next()
+            .zip(options.currency.as_deref());
         currencies.is_none_or(|(found, wanted)| found.eq_ignore_ascii_case(wanted.trim()))
     };
-    let (selected, others): (Vec<_>, Vec<_>) = statements.iter().filter(is_wanted).partition(has_currency);
+    let (selected, others): (Vec<_>, Vec<_>) =
+        (0..statements.len()).filter(is_wanted).partition(has_currency);
     if selected.is_empty() { others } else { selected }
 }
 
@@ -60,7 +67,7 @@ pub(super) fn select<'a>(statements: &'a [Statement], options: &Options) -> Vec<
 pub(super) fn agree_terms(
     earlier: Option<&Terms>,
     all: &[Statement],
-    selected: &[&Statement],
+    selected: &[usize],
     options: &Options,
 ) -> Result<Terms, ReconcileError> {
     let bank_account = match earlier {
@@ -100,7 +107,7 @@ pub(super) fn agree_terms(
         (None, given) => terms.currency = given,
         _ => {}
     }
-    for statement in selected {
+    for statement in selected.iter().map(|at| &all[*at]) {
         for found in statement.currencies() {
             let expected = terms.currency.get_or_insert_with(|| found.to_owned());
             if expected != found {
@@ -117,17 +124,18 @@ pub(super) fn agree_terms(
 
 fn single_account(
     all: &[Statement],
-    selected: &[&Statement],
+    selected: &[usize],
     options: &Options,
 ) -> Result<String, ReconcileError> {
     const ACCOUNTS_LISTED_MAX: usize = 20;
-    let keys: BTreeSet<String> = selected
-        .iter()
-        .map(|statement| account_key(&statement.account))
-        .collect();
+    let mut keys = BTreeSet::new();
+    for at in selected {
+        checkpoint()?;
+        keys.insert(account_key(&all[*at].account));
+    }
     let reason = match (selected.first(), &options.bank_account) {
         (Some(_), _) if keys.contains("") => "a statement names no bank account".to_owned(),
-        (Some(first), _) if keys.len() == 1 => return Ok(first.account.clone()),
+        (Some(first), _) if keys.len() == 1 => return Ok(all[*first].account.clone()),
         (Some(_), _) => "the file has several bank accounts, so name the one to import".to_owned(),
         (None, Some(wanted)) => format!("the file has no statement of bank account {wanted:?}"),
         (None, None) => "there is no statement to import".to_owned(),
@@ -142,6 +150,17 @@ fn single_account(
 }
 
 struct Hasher(Context);
+
+impl std::io::Write for Hasher {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
 
 impl Hasher {
     fn new() -> Self {
@@ -202,7 +221,7 @@ pub(super) fn identity(statement: &Statement) -> Digest {
 
 /// Hashes the balances and the booked entries. The id is left out, because some banks assign a new one to every
 /// download, unless the balances did not move and so cannot prove that two statements are the same.
-pub(super) fn content(statement: &Statement) -> Digest {
+pub(super) fn content(statement: &Statement) -> Result<Digest, Refusal> {
     let mut hasher = Hasher::new();
     let has_moved =
         matches!((&statement.opening, &statement.closing), (Some(a), Some(b)) if a.amount != b.amount);
@@ -213,6 +232,7 @@ pub(super) fn content(statement: &Statement) -> Digest {
         hasher.value(balance.as_ref().and_then(|balance| balance.date));
     }
     for entry in statement.booked_entries() {
+        checkpoint()?;
         hasher.amount(Some(entry.amount));
         hasher.value(entry.date());
         hasher.text(entry.bank_reference.as_deref());
@@ -220,6 +240,7 @@ pub(super) fn content(statement: &Statement) -> Digest {
         hasher.text(Some(&entry.description));
         hasher.value(Some(entry.details.len()));
         for detail in &entry.details {
+            checkpoint()?;
             hasher.amount(detail.amount);
             for reference in [&detail.end_to_end_id, &detail.uetr, &detail.owner_reference] {
                 hasher.text(reference.as_deref());
@@ -227,23 +248,23 @@ pub(super) fn content(statement: &Statement) -> Digest {
             hasher.text(Some(&detail.description));
         }
     }
-    hasher.finish()
+    Ok(hasher.finish())
 }
 
 /// Hashes the counterparties' accounts and the cheque numbers, which [`content`] does not cover.
-pub(super) fn parties(statement: &Statement) -> Digest {
+pub(super) fn parties(statement: &Statement) -> Result<Digest, Refusal> {
     let mut hasher = Hasher::new();
     for detail in statement.booked_entries().flat_map(|entry| &entry.details) {
+        checkpoint()?;
         hasher.text(detail.counterparty_account.as_deref());
         hasher.text(detail.cheque_number.as_deref());
     }
-    hasher.finish()
+    Ok(hasher.finish())
 }
 
-/// A new statement with its position in the book.
+/// A new statement.
 pub(super) struct Admitted<'a> {
     pub(super) statement: &'a Statement,
-    pub(super) index: usize,
     pub(super) terms: &'a Terms,
     pub(super) period: (Date, Date),
 }
@@ -277,63 +298,75 @@ impl Admitted<'_> {
         })
     }
 
-    /// The break of a statement that does not add up or lacks a balance.
-    pub(super) fn balance_break(&self) -> Result<Option<(BreakKind, Item)>, ReconcileError> {
+    /// The break of a statement that does not add up or lacks a balance. `index` is its position in the book.
+    pub(super) fn balance_break(&self, index: usize) -> Result<Option<(BreakKind, Item)>, ReconcileError> {
         let Some(description) = balance_problem(self.statement, self.terms.exponent) else {
             return Ok(None);
         };
         let difference = self.statement.difference();
         let kind = difference.map_or(BreakKind::MissingBalance, |_| BreakKind::DoesNotAddUp);
         let item = self.item(
-            Source::Statement(self.index),
+            Source::Statement(index),
             difference.unwrap_or_default(),
             self.period.1,
         )?;
-        Ok(Some((kind, Item { description, ..item })))
+        Ok(Some((
+            kind,
+            Item {
+                description: description.into(),
+                ..item
+            },
+        )))
     }
 
-    /// The payments of all booked entries. An amount of zero moves no money and needs no match.
-    pub(super) fn payments(&self) -> Result<Vec<Item>, ReconcileError> {
-        let mut items = Vec::new();
-        for (position, entry) in self.statement.entries.iter().enumerate() {
-            if !entry.is_pending {
-                self.add_entry(Source::Entry(self.index, position), entry, &mut items)?;
-            }
-        }
-        items.retain(|item| item.amount > 0);
-        Ok(items)
+    /// Passes on the payments of a booked entry. An amount of zero moves no money and needs no match.
+    pub(super) fn payments(
+        &self,
+        source: Source,
+        entry: &Entry,
+        mut add: impl FnMut(Item) -> Result<(), Refusal>,
+    ) -> Result<(), ReconcileError> {
+        self.split_entry(source, entry, |item| match item.amount {
+            0 => checkpoint(),
+            _ => add(item),
+        })
     }
 
     /// The booked entries of a notification. An entry that another notification repeats has the same digest there.
-    pub(super) fn notices(&self) -> Result<Vec<(Digest, Notice)>, ReconcileError> {
+    pub(super) fn notices(&self) -> Result<Vec<(Digest, Arc<Notice>)>, ReconcileError> {
         let (source, mut notices) = (Source::Entry(0, 0), Vec::new());
         let notification = identity(self.statement);
         let mut occurrences: BTreeMap<Digest, usize> = BTreeMap::new();
         for entry in self.statement.booked_entries() {
             let mut payments = Vec::new();
-            self.add_entry(source, entry, &mut payments)?;
-            payments.retain(|item| item.amount > 0);
+            self.payments(source, entry, |item| memory::push(&mut payments, item))?;
             let entry = Item {
-                bank_reference: entry.bank_reference.as_deref().map(shorten),
+                bank_reference: entry.bank_reference.as_deref().map(|it| shorten(it).into()),
                 members: batch_of(entry),
                 ..self.item(source, entry.amount, entry.date().unwrap_or(self.period.1))?
             };
             let mut hasher = Hasher::new();
-            hasher.value(serde_json::to_string(&(&entry, &payments)).ok());
+            serde_json::to_writer(&mut hasher, &(&entry, &payments)).expect("items serialize to JSON");
+            hasher.0.update(b"\n");
             let digest = hasher.finish();
             let occurrence = occurrences.entry(digest.clone()).or_default();
             *occurrence += 1;
             let notice = Notice {
                 entry,
-                payments,
+                payments: payments.into(),
                 notification: notification.clone(),
             };
-            notices.push((format!("{digest}{occurrence}"), notice));
+            memory::push(&mut notices, (format!("{digest}{occurrence}"), Arc::new(notice)))?;
         }
         Ok(notices)
     }
 
-    fn add_entry(&self, source: Source, entry: &Entry, items: &mut Vec<Item>) -> Result<(), ReconcileError> {
+    fn split_entry(
+        &self,
+        source: Source,
+        entry: &Entry,
+        mut add: impl FnMut(Item) -> Result<(), Refusal>,
+    ) -> Result<(), ReconcileError> {
         let date = entry.date().unwrap_or(self.period.1);
         let entry_text = shorten(&entry.description);
         let payment = |amount, detail: Option<&Detail>| {
@@ -342,37 +375,37 @@ impl Admitted<'_> {
                 references: detail.map(references_of).unwrap_or_default(),
                 is_reference_weak: detail
                     .is_some_and(|detail| detail.end_to_end_id.is_none() && detail.uetr.is_none()),
-                description: shorten(&join_words([detail_text, &entry_text])),
+                description: shorten(&join_words([detail_text, &entry_text])).into(),
                 counterparty: detail.map(counterparty_of).unwrap_or_default(),
-                bank_reference: entry.bank_reference.as_deref().map(shorten),
+                bank_reference: entry.bank_reference.as_deref().map(|it| shorten(it).into()),
                 ..self.item(source, amount, date)?
             })
         };
         let batch = batch_of(entry);
         let amounts: Option<Vec<Amount>> = entry.details.iter().map(|detail| detail.amount).collect();
         match (&entry.details[..], amounts) {
-            ([] | [_], _) => items.push(Item {
+            ([] | [_], _) => add(Item {
                 members: batch,
                 ..payment(entry.amount, entry.details.first())?
-            }),
+            })?,
             (details, Some(amounts)) => {
                 for (detail, amount) in details.iter().zip(&amounts) {
-                    items.push(payment(*amount, Some(detail))?);
+                    add(payment(*amount, Some(detail))?)?;
                 }
                 let rest = self.item(source, entry.amount - amounts.into_iter().sum(), date)?;
                 let description =
-                    "The details of a batch entry do not explain this part of its amount.".to_owned();
-                items.push(Item { description, ..rest });
+                    "The details of a batch entry do not explain this part of its amount.".into();
+                add(Item { description, ..rest })?;
             }
             (details, None) => {
-                let members: Option<Vec<String>> = details
+                let members: Option<Texts> = details
                     .iter()
-                    .map(|detail| references_of(detail).into_iter().next())
+                    .map(|detail| references_of(detail).first().map(str::to_owned))
                     .collect();
-                items.push(Item {
+                add(Item {
                     members: members.unwrap_or(batch),
                     ..payment(entry.amount, None)?
-                });
+                })?;
             }
         }
         Ok(())
@@ -412,7 +445,7 @@ pub(super) fn transfer_item(entry: &LedgerEntry) -> Item {
             .filter_map(|text| reference(&shorten(text)))
             .collect(),
         counterparty: entry.counterparty.clone(),
-        transaction: entry.transaction,
+        transaction: entry.transaction.map(Box::new),
         ..Item::new(
             Source::Transfer(TransferId(entry.transfer_id)),
             entry.side,
@@ -422,7 +455,7 @@ pub(super) fn transfer_item(entry: &LedgerEntry) -> Item {
     }
 }
 
-fn batch_of(entry: &Entry) -> Vec<String> {
+fn batch_of(entry: &Entry) -> Texts {
     entry
         .batch_id
         .iter()
@@ -437,7 +470,7 @@ fn counterparty_of(detail: &Detail) -> Counterparty {
     )
 }
 
-fn references_of(detail: &Detail) -> Vec<String> {
+fn references_of(detail: &Detail) -> Texts {
     let mut references: Vec<&String> = detail.end_to_end_id.iter().chain(&detail.uetr).collect();
     if references.is_empty() {
         references.extend(&detail.cheque_number);
@@ -450,5 +483,6 @@ fn references_of(detail: &Detail) -> Vec<String> {
 }
 
 pub(super) fn shorten(text: &str) -> String {
-    text.chars().take(TEXT_CHARS_MAX).collect()
+    let end = text.char_indices().nth(TEXT_CHARS_MAX);
+    end.map_or(text, |(at, _)| &text[..at]).to_owned()
 }

@@ -1,18 +1,24 @@
 //! Checks automatic matches against the notifications that arrive after their statement.
 
-use super::intake::{shorten, transfer_item};
+use super::intake::shorten;
 use super::matching::{self, Outcome};
 use super::notices::lacks_details;
 use super::record::{Item, Leg, Outline};
 use super::settlements::Settlement;
-use super::{Book, LedgerEntry, Origin, Side};
-use crate::{Entry, Statement};
+use super::{Book, Origin, Side};
+use crate::{Statement, memory};
+use budget::{Refusal, checkpoint};
 use jiff::civil::Date;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// What a match must keep of its statement entry, unless its transfers have the entry's references.
 pub(super) fn outline(entry: &Item, transfers: &[&Item]) -> Option<Outline> {
-    let is_shared = |text: &String| transfers.first().is_some_and(|it| it.references.contains(text));
+    let is_shared = |text: &str| {
+        transfers
+            .first()
+            .is_some_and(|it| it.references.iter().any(|own| own == text))
+    };
     (lacks_details(entry) || !entry.references.iter().any(is_shared)).then(|| Outline {
         references: entry.references.clone(),
         is_reference_weak: entry.is_reference_weak,
@@ -22,30 +28,40 @@ pub(super) fn outline(entry: &Item, transfers: &[&Item]) -> Option<Outline> {
     })
 }
 
-impl Book {
-    /// The automatic matches that share a booking day or a bank reference with a notification among these statements.
-    pub(super) fn notified_matches(&self, statements: &[Statement]) -> Vec<(u64, Settlement)> {
+/// The booking days and the bank references in a file's notifications.
+#[derive(Default)]
+pub(super) struct Notified {
+    days: BTreeSet<Date>,
+    references: BTreeSet<Box<str>>,
+}
+
+impl Notified {
+    pub(super) fn new(statements: &[Statement]) -> Result<Self, Refusal> {
+        let mut notified = Self::default();
         let notifications = statements.iter().filter(|it| it.is_notification);
-        let entries: Vec<&Entry> = notifications.flat_map(|it| it.booked_entries()).collect();
-        if entries.is_empty() {
-            return Vec::new();
+        for entry in notifications.flat_map(Statement::booked_entries) {
+            checkpoint()?;
+            notified.days.extend(entry.date());
+            notified
+                .references
+                .extend(entry.bank_reference.as_deref().map(|it| shorten(it).into()));
         }
-        let days: BTreeSet<Date> = entries.iter().filter_map(|it| it.date()).collect();
-        let references: BTreeSet<String> = entries
-            .iter()
-            .filter_map(|it| it.bank_reference.as_deref().map(shorten))
-            .collect();
-        let is_on_day = |leg: &Leg| leg.source.origin() == Origin::Statement && days.contains(&leg.date);
-        let is_notified = |settlement: &Settlement| {
-            let reference = settlement
-                .outline
-                .as_ref()
-                .and_then(|it| it.bank_reference.as_ref());
-            settlement.legs.iter().any(is_on_day) || reference.is_some_and(|it| references.contains(it))
+        Ok(notified)
+    }
+
+    /// The automatic matches that have one of these days or references.
+    pub(super) fn matches(&self, book: &Book) -> impl Iterator<Item = Result<(u64, Settlement), Refusal>> {
+        let is_on_day = |leg: &Leg| leg.source.origin() == Origin::Statement && self.days.contains(&leg.date);
+        let is_notified = move |it: &Settlement| {
+            let reference = it.outline.as_ref().and_then(|it| it.bank_reference.as_ref());
+            it.rule.is_some()
+                && (it.legs.iter().any(is_on_day) || reference.is_some_and(|it| self.references.contains(it)))
         };
-        let all = self.settlements.iter();
-        all.filter(|(_, it)| it.rule.is_some() && is_notified(it))
-            .collect()
+        let has_entries = !self.days.is_empty() || !self.references.is_empty();
+        has_entries
+            .then(|| book.settlements.search(is_notified))
+            .into_iter()
+            .flatten()
     }
 }
 
@@ -53,21 +69,26 @@ impl Book {
 pub(super) struct RestoredMatch {
     pub(super) id: u64,
     pub(super) entries: Vec<Item>,
-    transfers: Vec<Item>,
+    transfers: Vec<Arc<Item>>,
 }
 
 impl RestoredMatch {
-    pub(super) fn new(id: u64, settlement: &Settlement, ledger: &BTreeMap<u128, &LedgerEntry>) -> Self {
-        let (mut transfers, mut entries): (Vec<Item>, Vec<Item>) = settlement
-            .items()
-            .into_iter()
-            .partition(|it| it.source.origin() == Origin::Ledger);
-        for item in &mut transfers {
-            if let Some(entry) = item.source.transfer().and_then(|id| ledger.get(&id)) {
-                *item = transfer_item(entry);
+    /// `ledger` is sorted by transfer id.
+    pub(super) fn new(id: u64, settlement: &Settlement, ledger: &[Arc<Item>]) -> Result<Self, Refusal> {
+        let (mut transfers, mut entries) = (Vec::new(), Vec::new());
+        for item in settlement.items()? {
+            if item.source.origin() != Origin::Ledger {
+                memory::push(&mut entries, item)?;
+                continue;
             }
+            let found = ledger.binary_search_by_key(&item.source.transfer(), |it| it.source.transfer());
+            memory::push(
+                &mut transfers,
+                found.map_or_else(|_| item.into(), |at| ledger[at].clone()),
+            )?;
         }
         for entry in &mut entries {
+            checkpoint()?;
             *entry = Item::new(entry.source, entry.side, entry.amount, entry.date);
             if let Some(outline) = &settlement.outline {
                 entry.references.clone_from(&outline.references);
@@ -79,31 +100,33 @@ impl RestoredMatch {
                 entry.references.clone_from(&transfer.references);
             }
         }
-        entries.shrink_to_fit();
-        transfers.shrink_to_fit();
-        Self {
+        Ok(Self {
             id,
             entries,
             transfers,
-        }
+        })
     }
 
     /// Returns the items to match again if the notified payments contradict the match. `notified` has an element for each entry.
-    pub(super) fn check(self, notified: Vec<Option<Vec<Item>>>, outgoing: Side) -> Option<Vec<Item>> {
-        let (mut items, mut has_new_details) = (Vec::<Item>::new(), false);
+    pub(super) fn check(
+        self,
+        notified: Vec<Option<Vec<Item>>>,
+        outgoing: Side,
+    ) -> Result<Option<Vec<Arc<Item>>>, Refusal> {
+        let (mut items, mut has_new_details) = (Vec::<Arc<Item>>::new(), false);
         for (entry, payments) in self.entries.into_iter().zip(notified) {
             let Some(payments) = payments else {
-                items.push(entry);
+                memory::push(&mut items, entry.into())?;
                 continue;
             };
             has_new_details |=
                 payments.len() > 1 || payments.iter().any(|it| it.references != entry.references);
-            items.extend(payments);
+            memory::extend(&mut items, payments.into_iter().map(Arc::new))?;
         }
         let is_contradicted = if has_new_details {
             // The match has already accepted the distance between the days.
-            let all: Vec<&Item> = items.iter().chain(&self.transfers).collect();
-            let outcomes = matching::run(&all, u32::MAX, outgoing);
+            let all: Vec<&Item> = items.iter().chain(&self.transfers).map(Arc::as_ref).collect();
+            let outcomes = matching::run(&all, u32::MAX, outgoing)?;
             outcomes.iter().any(|it| matches!(it, Outcome::Open(..)))
         } else {
             items.iter().any(|theirs| {
@@ -113,6 +136,6 @@ impl RestoredMatch {
             })
         };
         items.extend(self.transfers);
-        is_contradicted.then_some(items)
+        Ok(is_contradicted.then_some(items))
     }
 }

@@ -1,40 +1,15 @@
 //! Finds the ledger's references in the bank's free text, and judges references from unreliable fields.
 
-use super::Origin;
 use super::record::Item;
 use crate::references::{BATCH_PREFIX, comparison_key, is_uetr};
-use std::collections::BTreeSet;
 
 /// The length at which MT940 cuts the account owner's reference.
 const OWNER_REFERENCE_CHARS: usize = 16;
 
-/// Each item's references, a transfer's aliases, and those of either that a statement entry's text contains.
-pub(super) fn keys(items: &[&Item]) -> Vec<Vec<String>> {
-    let own_keys = |item: &&Item| {
-        let aliases = item.aliases.iter().filter(|text| is_distinctive(text));
-        item.references
-            .iter()
-            .chain(aliases)
-            .map(|text| comparison_key(text))
-            .collect()
-    };
-    let mut keys: Vec<Vec<String>> = items.iter().map(own_keys).collect();
-    let (ours, theirs): (Vec<_>, Vec<_>) = items
-        .iter()
-        .zip(&mut keys)
-        .partition(|(item, _)| item.source.origin() == Origin::Ledger);
-    let known: BTreeSet<&String> = ours.iter().flat_map(|(_, keys)| keys.iter()).collect();
-    for (item, keys) in theirs {
-        if !keys.iter().any(|key| known.contains(key)) {
-            let words = candidates(&item.description).into_iter();
-            keys.extend(words.filter(|word| is_distinctive(word) && known.contains(word)));
-        }
-    }
-    for own in &mut keys {
-        own.sort_unstable();
-        own.dedup();
-    }
-    keys
+/// An item's references, and a transfer's aliases.
+pub(super) fn own_references(item: &Item) -> impl Iterator<Item = &str> {
+    let aliases = item.aliases.iter().filter(|text| is_distinctive(text));
+    item.references.iter().chain(aliases)
 }
 
 /// A word, a year or a small number occurs in a text by chance.
@@ -43,13 +18,20 @@ fn is_distinctive(text: &str) -> bool {
     digits > 0 && text.len() >= if digits == text.len() { 5 } else { 3 }
 }
 
-/// The words, their parts between separators, and each two neighbors joined, because a line may end within a reference.
-fn candidates(text: &str) -> Vec<String> {
+/// The distinctive words, their parts between separators, and each two neighbors joined, because a line may end within a reference.
+pub(super) fn candidates(text: &str) -> Vec<String> {
     let words: Vec<&str> = text.split_whitespace().collect();
     let key = |word: &str| comparison_key(word.trim_matches(|c: char| !c.is_alphanumeric()));
     let parts = text.split(|c: char| !c.is_alphanumeric() && c != '-' && c != '_');
     let pairs = words.windows(2).map(|pair| key(&pair.concat()));
-    words.iter().copied().chain(parts).map(key).chain(pairs).collect()
+    words
+        .iter()
+        .copied()
+        .chain(parts)
+        .map(key)
+        .chain(pairs)
+        .filter(|word| is_distinctive(word))
+        .collect()
 }
 
 /// Whether a statement entry's weak reference, such as a cheque number, belongs to another payment than this transfer.
@@ -61,7 +43,7 @@ pub(super) fn names_another_payment(theirs: &Item, ours: &Item, is_strict: bool)
         return false;
     };
     let (is_cut, stated) = (stated.len() == OWNER_REFERENCE_CHARS, comparison_key(stated));
-    let own = ours.references.iter().chain(&ours.aliases);
+    let own = ours.references.iter().chain(ours.aliases.iter());
     let own: Vec<String> = own
         .map(|text| comparison_key(text.trim_start_matches(BATCH_PREFIX)))
         .collect();

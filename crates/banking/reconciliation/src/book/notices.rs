@@ -5,12 +5,15 @@
 
 use super::intake::shorten;
 use super::record::{Digest, Item, Notice, net};
-use super::{Origin, Side};
+use super::{Counterparty, Origin, Side};
+use crate::memory;
 use crate::references::comparison_key;
 use crate::statement::join_words;
+use budget::{Refusal, checkpoint};
 use jiff::civil::Date;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Key<'a> {
@@ -32,7 +35,7 @@ fn keys(item: &Item) -> impl Iterator<Item = (Key<'_>, i128)> {
     );
     reference
         .into_iter()
-        .chain(item.members.first().map(|id| Key::Batch(id)))
+        .chain(item.members.first().map(Key::Batch))
         .chain([Key::Day(item.date)])
         .map(move |key| (key, amount))
 }
@@ -50,34 +53,91 @@ fn bank_references_agree(one: &Item, other: &Item) -> bool {
     references.is_none_or(|(one, other)| one == other)
 }
 
-/// Whether a notification changes or drops an entry that has its id and one of its days, or redirects any notified payment.
-pub(super) fn is_correction<'a>(
-    new: &[(Digest, Notice)],
-    earlier: impl Iterator<Item = (&'a Digest, &'a Notice)>,
-) -> bool {
-    let digests: BTreeSet<&Digest> = new.iter().map(|(digest, _)| digest).collect();
-    let days: BTreeMap<Date, &Digest> = new
-        .iter()
-        .map(|(_, it)| (it.entry.date, &it.notification))
-        .collect();
-    let mut payments: BTreeMap<PaymentKey, &Item> = BTreeMap::new();
-    for payment in new.iter().flat_map(|(_, it)| &it.payments) {
-        payments.extend(payment_keys(payment).map(|key| (key, payment)));
-    }
-    let is_redirected = |old: &Item| {
-        payment_keys(old)
-            .filter_map(|key| payments.get(&key))
-            .any(|it| bank_references_agree(old, it) && old.is_same_party(it) == Some(false))
-    };
-    for (digest, old) in earlier {
-        if let Some(&identity) = days.get(&old.entry.date)
-            && !digests.contains(digest)
-            && (*identity == old.notification || old.payments.iter().any(is_redirected))
-        {
-            return true;
+/// The digests of notices, indexed so that checking a notification takes no longer for those that came before it.
+#[derive(Default)]
+pub(super) struct NoticeIndex {
+    by_notification: BTreeMap<(Digest, Date), BTreeSet<Digest>>,
+    /// Only the payments that name a party, because no other can be redirected.
+    by_payment: BTreeMap<NamedPayment, Vec<Digest>>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct NamedPayment {
+    key: PaymentKey,
+    bank_reference: Option<Box<str>>,
+    party: Counterparty,
+}
+
+impl NoticeIndex {
+    pub(super) fn insert(&mut self, digest: &Digest, notice: &Notice) -> Result<(), Refusal> {
+        self.listed_with(notice).insert(digest.clone());
+        for payment in notice.payments.iter().filter(|it| !it.counterparty.is_unknown()) {
+            checkpoint()?;
+            for key in payment_keys(payment) {
+                let named = NamedPayment {
+                    key,
+                    bank_reference: payment.bank_reference.clone(),
+                    party: payment.counterparty.clone(),
+                };
+                let digests = self.by_payment.entry(named).or_default();
+                if digests.last() != Some(digest) {
+                    memory::push(digests, digest.clone())?;
+                }
+            }
         }
+        checkpoint()
     }
-    false
+
+    /// The notices of the same notification and day.
+    pub(super) fn listed_with(&mut self, notice: &Notice) -> &mut BTreeSet<Digest> {
+        self.by_notification
+            .entry((notice.notification.clone(), notice.entry.date))
+            .or_default()
+    }
+
+    /// Whether a notification changes or drops an entry that has its id and one of its days, or redirects any notified payment.
+    pub(super) fn is_corrected_by(&self, new: &[(Digest, Arc<Notice>)]) -> Result<bool, Refusal> {
+        let digests: BTreeSet<&Digest> = new.iter().map(|(digest, _)| digest).collect();
+        let is_dropped = |digest: &Digest| !digests.contains(digest);
+        let days: BTreeMap<Date, &Digest> = new
+            .iter()
+            .map(|(_, it)| (it.entry.date, &it.notification))
+            .collect();
+        let listed = days
+            .into_iter()
+            .filter_map(|(day, identity)| self.by_notification.get(&(identity.clone(), day)));
+        if listed.flatten().any(is_dropped) {
+            return Ok(true);
+        }
+        let mut payments: BTreeMap<PaymentKey, &Item> = BTreeMap::new();
+        for payment in new.iter().flat_map(|(_, it)| &it.payments) {
+            checkpoint()?;
+            payments.extend(payment_keys(payment).map(|key| (key, payment)));
+        }
+        for (key, payment) in payments.iter().filter(|(_, it)| !it.counterparty.is_unknown()) {
+            // A missing bank reference agrees with any other.
+            for bank_reference in [None, payment.bank_reference.clone()] {
+                let first = NamedPayment {
+                    key: key.clone(),
+                    bank_reference,
+                    party: Counterparty::default(),
+                };
+                let agrees = |old: &NamedPayment| {
+                    old.key == *key
+                        && (payment.bank_reference.is_none() || old.bank_reference == first.bank_reference)
+                };
+                for (old, digests) in self.by_payment.range(&first..).take_while(|(old, _)| agrees(old)) {
+                    checkpoint()?;
+                    if old.party.is_same(&payment.counterparty) == Some(false)
+                        && digests.iter().any(is_dropped)
+                    {
+                        return Ok(true);
+                    }
+                }
+            }
+        }
+        Ok(false)
+    }
 }
 
 /// Maps the position of each statement entry that the notices describe to its payments. `is_news` takes the positions of an item and a
@@ -86,10 +146,11 @@ pub(super) fn describe(
     notices: &[&Notice],
     items: &[&Item],
     is_news: impl Fn(usize, usize) -> bool,
-) -> BTreeMap<usize, Vec<Item>> {
+) -> Result<BTreeMap<usize, Vec<Item>>, Refusal> {
     let mut payments: BTreeMap<PaymentKey, Vec<(usize, &Item)>> = BTreeMap::new();
     for (index, notice) in notices.iter().enumerate() {
         for payment in &notice.payments {
+            checkpoint()?;
             for key in payment_keys(payment) {
                 payments.entry(key).or_default().push((index, payment));
             }
@@ -97,6 +158,7 @@ pub(super) fn describe(
     }
     let mut entries: BTreeMap<PaymentKey, Vec<usize>> = BTreeMap::new();
     for (index, item) in items.iter().enumerate() {
+        checkpoint()?;
         if item.source.origin() == Origin::Statement {
             for key in payment_keys(item).filter(|key| payments.contains_key(key)) {
                 entries.entry(key).or_default().push(index);
@@ -105,6 +167,7 @@ pub(super) fn describe(
     }
     let (mut described, mut used) = (BTreeMap::new(), BTreeSet::<usize>::new());
     for (key, indexes) in &entries {
+        checkpoint()?;
         used.extend(payments[key].iter().map(|(notice, _)| *notice));
         let mut named = payments[key]
             .iter()
@@ -117,15 +180,15 @@ pub(super) fn describe(
             described.insert(index, vec![combine(items[index], payment)]);
         }
     }
-    for (index, found) in pair(notices, items, used) {
+    for (index, found) in pair(notices, items, used)? {
         if found.iter().any(|notice| is_news(index, *notice)) {
             described.insert(
                 index,
-                payments_of(found.iter().map(|it| notices[*it]), items[index]),
+                payments_of(found.iter().map(|it| notices[*it]), items[index])?,
             );
         }
     }
-    described
+    Ok(described)
 }
 
 /// Maps the position of each item that lacks an end-to-end id to the positions of the unused notices that describe it.
@@ -133,7 +196,7 @@ fn pair<'a>(
     notices: &[&'a Notice],
     items: &[&'a Item],
     mut used: BTreeSet<usize>,
-) -> BTreeMap<usize, Vec<usize>> {
+) -> Result<BTreeMap<usize, Vec<usize>>, Refusal> {
     let mut groups: BTreeMap<_, Candidates> = BTreeMap::new();
     for (index, notice) in notices
         .iter()
@@ -141,6 +204,7 @@ fn pair<'a>(
         .filter(|(index, _)| !used.contains(index))
     {
         for key in keys(&notice.entry) {
+            checkpoint()?;
             groups.entry(key).or_default().notices.push(index);
         }
     }
@@ -149,12 +213,14 @@ fn pair<'a>(
         .enumerate()
         .filter(|(_, item)| item.source.origin() == Origin::Statement)
     {
+        checkpoint()?;
         for key in keys(item) {
             groups.entry(key).and_modify(|group| group.items.push(index));
         }
     }
     let mut pairs = BTreeMap::new();
     for mut group in groups.into_values() {
+        checkpoint()?;
         let &[notice] = &group.notices[..] else { continue };
         // An entry with another end-to-end id is no rival.
         if !notices[notice].payments.iter().all(lacks_details) {
@@ -166,8 +232,8 @@ fn pair<'a>(
             pairs.entry(index).or_insert_with(|| vec![notice]);
         }
     }
-    pair_lump_sums(notices, items, &mut used, &mut pairs);
-    pairs
+    pair_lump_sums(notices, items, &mut used, &mut pairs)?;
+    Ok(pairs)
 }
 
 pub(super) fn lacks_details(item: &Item) -> bool {
@@ -189,9 +255,10 @@ fn pair_lump_sums<'a>(
     items: &[&'a Item],
     used: &mut BTreeSet<usize>,
     pairs: &mut BTreeMap<usize, Vec<usize>>,
-) {
+) -> Result<(), Refusal> {
     let mut lumps: BTreeMap<(Key<'a>, i128), Vec<usize>> = BTreeMap::new();
     for (index, &item) in items.iter().enumerate() {
+        checkpoint()?;
         if item.source.origin() == Origin::Statement
             && lacks_details(item)
             && item.counterparty.is_unknown()
@@ -206,6 +273,7 @@ fn pair_lump_sums<'a>(
     for (index, &notice) in notices.iter().enumerate() {
         for (spans_notifications, notification) in [(false, notice.notification.as_str()), (true, "")] {
             for (key, _) in keys(&notice.entry) {
+                checkpoint()?;
                 let set = NoticeSet {
                     key,
                     spans_notifications,
@@ -217,6 +285,7 @@ fn pair_lump_sums<'a>(
         }
     }
     for (set, mut members) in sets {
+        checkpoint()?;
         members.retain(|index| !used.contains(index));
         let sum = net(members.iter().map(|index| &notices[*index].entry));
         if let Some(sum) = sum
@@ -228,18 +297,19 @@ fn pair_lump_sums<'a>(
             slot.insert(members);
         }
     }
+    Ok(())
 }
 
 /// The notices' payments as parts of a statement's entry. A single payment keeps what only the statement says.
-fn payments_of<'a>(notices: impl Iterator<Item = &'a Notice>, entry: &Item) -> Vec<Item> {
-    let mut payments: Vec<Item> = notices.flat_map(|it| &it.payments).cloned().collect();
+fn payments_of<'a>(notices: impl Iterator<Item = &'a Notice>, entry: &Item) -> Result<Vec<Item>, Refusal> {
+    let mut payments: Vec<Item> = memory::collect(notices.flat_map(|it| &it.payments).cloned())?;
     for payment in &mut payments {
         (payment.source, payment.date, payment.is_manual) = (entry.source, entry.date, entry.is_manual);
     }
     if let [only] = &mut payments[..] {
         *only = combine(entry, only);
     }
-    payments
+    Ok(payments)
 }
 
 /// A statement's entry with what a notification adds about the same payment.
@@ -255,13 +325,13 @@ fn combine(entry: &Item, notified: &Item) -> Item {
     } else if !notified.counterparty.is_unknown() {
         item.notified_party = Some(Box::new(notified.counterparty.clone()));
     }
-    if !entry.description.contains(&notified.description) {
-        let mut texts = [entry.description.as_str(), notified.description.as_str()];
+    if !entry.description.contains(&*notified.description) {
+        let mut texts = [&*entry.description, &*notified.description];
         // The text that names the party comes first, where it is not cut.
         if entry.counterparty.is_unknown() {
             texts.reverse();
         }
-        item.description = shorten(&join_words(texts));
+        item.description = shorten(&join_words(texts)).into();
     }
     item
 }

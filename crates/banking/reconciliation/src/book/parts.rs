@@ -3,6 +3,9 @@
 //! Every part takes one sequence number. The parts of an interrupted import have no last part, so they are never read again.
 
 use super::{Book, Record};
+use crate::ReconcileError;
+use budget::Refusal;
+use std::io;
 
 /// Precedes the JSON in each part but the last. A record in one part is plain JSON, which starts with neither tag.
 const LEADING: u8 = 1;
@@ -31,22 +34,52 @@ impl<'a> Part<'a> {
     }
 }
 
+struct PartWriter {
+    leading: Vec<Vec<u8>>,
+    /// What follows the leading parts.
+    json: Vec<u8>,
+    json_bytes_max: usize,
+}
+
+impl io::Write for PartWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        budget::checkpoint()?;
+        self.json.extend_from_slice(bytes);
+        while self.json.len() > self.json_bytes_max {
+            self.leading
+                .push([&[LEADING], &self.json[..self.json_bytes_max]].concat());
+            self.json.drain(..self.json_bytes_max);
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 impl Record {
     /// The parts to store under consecutive numbers from [`Record::sequence`] on. Earlier releases read only a single part.
-    #[must_use]
-    pub fn to_parts(&self, json_bytes_max: usize) -> Vec<Vec<u8>> {
-        let json = serde_json::to_vec(self).expect("a record serializes to JSON");
-        if json.len() <= json_bytes_max {
-            return vec![json];
-        }
-        let leading_count = (json.len() - 1) / json_bytes_max;
-        let (leading, last) = json.split_at(leading_count * json_bytes_max);
-        let mut parts: Vec<Vec<u8>> = leading
-            .chunks(json_bytes_max)
-            .map(|piece| [&[LEADING][..], piece].concat())
-            .collect();
-        parts.push([&[LAST][..], &(leading_count as u32).to_be_bytes()[..], last].concat());
-        parts
+    ///
+    /// # Errors
+    /// Fails if the request is stopped.
+    pub fn to_parts(&self, json_bytes_max: usize) -> Result<Vec<Vec<u8>>, ReconcileError> {
+        let mut writer = PartWriter {
+            leading: Vec::new(),
+            json: Vec::new(),
+            json_bytes_max,
+        };
+        serde_json::to_writer(&mut writer, self).map_err(|error| {
+            io::Error::from(error)
+                .downcast::<Refusal>()
+                .expect("a record serializes to JSON")
+        })?;
+        let mut parts = writer.leading;
+        parts.push(match parts.len() as u32 {
+            0 => writer.json,
+            count => [&[LAST][..], &count.to_be_bytes(), &writer.json].concat(),
+        });
+        Ok(parts)
     }
 
     /// Parses the joined JSON of a record's parts, for a book that has skipped the leading ones.

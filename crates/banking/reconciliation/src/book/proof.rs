@@ -4,15 +4,16 @@
 //! unexplained difference.
 
 use super::record::{Change, Leg, MinorBalance, Source, StatementHeader};
-use super::{Book, Record, check_note};
+use super::{Book, OpenBreak, Record, check_note};
 use crate::amount::format_signed;
-use crate::{ReconcileError, decimal_string};
+use crate::{ReconcileError, decimal_string, memory};
+use budget::checkpoint;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How a statement's closing balance leads to the ledger's: `ledger_balance` is the sum of the other amounts. All are in minor units, and
 /// money at the bank is positive.
@@ -260,6 +261,9 @@ impl Book {
         for open in self.open.values() {
             timeline.enter_break(&open.finding.item.leg(), |it| &mut it.open);
         }
+        for (place, total) in &self.open_totals {
+            timeline.enter(*place, *total, |it| &mut it.open);
+        }
         for (place, total) in &self.matched_totals {
             timeline.enter(*place, *total, |it| &mut it.in_transit);
         }
@@ -320,27 +324,58 @@ impl Book {
         Ok(self.record(Change::Opening { amount, note }, now_ns, actor))
     }
 
-    /// A book that has the proof which this one will have after an import. It lacks the earlier matches, and serves nothing else.
-    #[must_use]
-    pub fn preview(&self, record: &Record) -> Self {
-        let undone: &[u64] = match &record.change {
-            Change::Import(import) => &import.undone,
-            _ => &[],
+    /// A book that has the proof which this one will have after an import. It has only the totals of the new matches and of
+    /// the breaks, and serves nothing else.
+    ///
+    /// # Errors
+    /// Fails if the request is stopped.
+    pub fn preview(&self, record: &Record) -> Result<Self, ReconcileError> {
+        let Change::Import(import) = &record.change else {
+            let mut book = self.clone();
+            book.apply(record);
+            return Ok(book);
         };
         let mut book = Self {
-            record_count: self.record_count,
-            terms: self.terms.clone(),
-            statements: self.statements.clone(),
-            superseded: self.superseded.clone(),
-            open: self.open.clone(),
-            settlements: self.settlements.decisions_and(undone),
-            last_settlement_id: self.last_settlement_id,
+            terms: import.terms.clone().or_else(|| self.terms.clone()),
+            statements: memory::collect(self.statements.iter().chain(&import.statements).cloned())?,
+            superseded: &self.superseded | &import.superseded,
+            settlements: self.settlements.clone(),
             matched_totals: self.matched_totals.clone(),
             opening_explanation: self.opening_explanation.clone(),
+            last_import_ns: Some(record.time_ns),
+            read_before: import.read_before,
             ..Self::default()
         };
-        book.apply(record);
-        book
+        for id in &import.undone {
+            checkpoint()?;
+            book.undo(*id);
+        }
+        for (matched, amounts) in import.matches.iter().zip(&import.amounts) {
+            checkpoint()?;
+            book.add_to_totals(&amounts.legs(matched), i128::wrapping_add);
+        }
+        let cleared: BTreeSet<u64> = import.cleared.iter().copied().collect();
+        let earlier = self.open.values().map(|it| &it.finding);
+        for finding in earlier
+            .filter(|it| !cleared.contains(&it.id))
+            .chain(&import.opened)
+        {
+            checkpoint()?;
+            let leg = finding.item.leg();
+            if let Source::Gap(..) = leg.source {
+                let open = OpenBreak {
+                    finding: finding.clone(),
+                    opened_ns: record.time_ns,
+                };
+                book.open.insert(finding.id, open);
+            } else {
+                add(
+                    book.open_totals.entry(Place::of(&leg)).or_default(),
+                    leg.difference(),
+                );
+            }
+        }
+        Ok(book)
     }
 }
 

@@ -5,10 +5,12 @@
 
 use super::{BreakKind, Counterparty, LedgerEntry, Origin, Side};
 use crate::decimal_string;
+use crate::memory::Texts;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// One immutable change to a [`crate::Book`]: an import or a person's decision.
 ///
@@ -111,7 +113,7 @@ impl Record {
                 .fold(0, i128::saturating_add);
             let (_, day) = amounts.first().copied().unwrap_or(lost);
             amounts.insert(0, (MinorBalance(sum), day));
-            import.amounts.push(MatchAmounts(amounts, Vec::new()));
+            import.amounts.push(MatchAmounts(amounts.into(), Box::default()));
         }
     }
 }
@@ -196,7 +198,7 @@ pub(super) struct ImportChange {
     pub(super) notifications: Vec<Digest>,
     /// Their entries, each under its own digest.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) notices: BTreeMap<Digest, Notice>,
+    pub(super) notices: BTreeMap<Digest, Arc<Notice>>,
     /// The notices of earlier days are forgotten.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) notices_kept_from: Option<Date>,
@@ -228,8 +230,17 @@ impl Terms {
 /// The first 128 bits of a SHA-256 hash, in hexadecimal.
 pub(super) type Digest = String;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Its lower alignment saves eight bytes in every [`Source`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[repr(Rust, packed(8))]
 pub(super) struct TransferId(#[serde(with = "decimal_string")] pub(super) u128);
+
+impl Serialize for TransferId {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let id = self.0;
+        serializer.collect_str(&id)
+    }
+}
 
 /// A signed amount in minor units. A statement's balances have the bank's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -271,7 +282,7 @@ impl StatementHeader {
 
 /// A statement entry, the rule that matched it, and its transfers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Match(pub(super) Source, pub(super) Rule, pub(super) Vec<TransferId>);
+pub(super) struct Match(pub(super) Source, pub(super) Rule, pub(super) Box<[TransferId]>);
 
 impl Match {
     pub(super) fn transfers(&self) -> impl Iterator<Item = u128> {
@@ -281,7 +292,7 @@ impl Match {
 
 /// The debit and the day of a match's statement entry, of each transfer and of each further statement entry; and those further entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct MatchAmounts(pub(super) Vec<(MinorBalance, Date)>, pub(super) Vec<Source>);
+pub(super) struct MatchAmounts(pub(super) Box<[(MinorBalance, Date)]>, pub(super) Box<[Source]>);
 
 impl MatchAmounts {
     pub(super) fn legs(&self, Match(entry, _, transfers): &Match) -> Vec<Leg> {
@@ -305,14 +316,14 @@ impl MatchAmounts {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Outline {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) references: Vec<String>,
+    #[serde(skip_serializing_if = "Texts::is_empty")]
+    pub(super) references: Texts,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_reference_weak: bool,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) members: Vec<String>,
+    #[serde(skip_serializing_if = "Texts::is_empty")]
+    pub(super) members: Texts,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) bank_reference: Option<String>,
+    pub(super) bank_reference: Option<Box<str>>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_counterparty: bool,
 }
@@ -340,7 +351,7 @@ impl Leg {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Notice {
     pub(super) entry: Item,
-    pub(super) payments: Vec<Item>,
+    pub(super) payments: Box<[Item]>,
     /// The identity of the notification that first listed it.
     pub(super) notification: Digest,
 }
@@ -395,7 +406,7 @@ impl Source {
     }
 }
 
-/// A payment on either side, or a difference between balances.
+/// A payment on either side, or a difference between balances. An import holds millions, so the fields are compact.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Item {
     pub(super) source: Source,
@@ -403,17 +414,17 @@ pub(super) struct Item {
     #[serde(with = "decimal_string")]
     pub(super) amount: u128,
     pub(super) date: Date,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) references: Vec<String>,
+    #[serde(default, skip_serializing_if = "Texts::is_empty")]
+    pub(super) references: Texts,
     /// Whether the reference comes from a field that banks also fill with other things. See
     /// [`super::mentions::names_another_payment`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_reference_weak: bool,
     /// For a batch entry that cannot be split, the references that select its transfers.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) members: Vec<String>,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(super) description: String,
+    #[serde(default, skip_serializing_if = "Texts::is_empty")]
+    pub(super) members: Texts,
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub(super) description: Box<str>,
     #[serde(default, skip_serializing_if = "Counterparty::is_unknown")]
     pub(super) counterparty: Counterparty,
     /// The party that a notification names for a statement's entry.
@@ -423,14 +434,14 @@ pub(super) struct Item {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) had_counterparty: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) bank_reference: Option<String>,
+    pub(super) bank_reference: Option<Box<str>>,
     /// Whether only a person may match it, because its match was undone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_manual: bool,
     #[serde(skip)]
-    pub(super) aliases: Vec<String>,
+    pub(super) aliases: Texts,
     #[serde(skip)]
-    pub(super) transaction: Option<u128>,
+    pub(super) transaction: Option<Box<u128>>,
 }
 
 impl Item {
@@ -440,16 +451,16 @@ impl Item {
             side,
             amount,
             date,
-            references: Vec::new(),
+            references: Texts::default(),
             is_reference_weak: false,
-            members: Vec::new(),
-            description: String::new(),
+            members: Texts::default(),
+            description: Box::default(),
             counterparty: Counterparty::default(),
             notified_party: None,
             had_counterparty: false,
             bank_reference: None,
             is_manual: false,
-            aliases: Vec::new(),
+            aliases: Texts::default(),
             transaction: None,
         }
     }
@@ -479,13 +490,13 @@ impl Item {
     }
 
     /// The form to store. A transfer's party and aliases stay in the ledger, where an erasure reaches them.
-    pub(super) fn stored(&self) -> Self {
+    pub(super) fn stored(self: Arc<Self>) -> Arc<Self> {
         match self.source {
-            Source::Transfer(_) => Self {
+            Source::Transfer(_) => Arc::new(Self {
                 references: self.references.clone(),
                 ..Self::new(self.source, self.side, self.amount, self.date)
-            },
-            _ => self.clone(),
+            }),
+            _ => self,
         }
     }
 }
@@ -510,5 +521,5 @@ pub(super) struct Finding {
     pub(super) kind: BreakKind,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) counterpart: Option<u64>,
-    pub(super) item: Item,
+    pub(super) item: Arc<Item>,
 }

@@ -49,21 +49,24 @@ impl SettlementTable {
         Some(settlement)
     }
 
-    /// In ascending order. With a transfer, only the settlement that contains it.
-    pub(super) fn ids(&self, transfer: Option<u128>) -> impl Iterator<Item = u64> {
-        self.packed.iter().filter_map(move |(key, bytes)| {
-            let id = u64::from_be_bytes(key);
-            let is_wanted = transfer.is_none()
-                || self
-                    .unpack(id, &bytes)
-                    .legs
-                    .iter()
-                    .any(|leg| leg.source.transfer() == transfer);
-            is_wanted.then_some(id)
+    /// In ascending order.
+    pub(super) fn ids(&self) -> impl Iterator<Item = u64> {
+        self.packed.iter().map(|(key, _)| u64::from_be_bytes(key))
+    }
+
+    /// The wanted settlements. A refusal is always passed on, so that a long search stops with its request.
+    pub(super) fn search(
+        &self,
+        is_wanted: impl Fn(&Settlement) -> bool,
+    ) -> impl Iterator<Item = Result<(u64, Settlement), budget::Refusal>> {
+        self.iter().filter_map(move |(id, it)| {
+            budget::checkpoint()
+                .map(|()| is_wanted(&it).then_some((id, it)))
+                .transpose()
         })
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Settlement)> {
+    fn iter(&self) -> impl Iterator<Item = (u64, Settlement)> {
         self.packed.iter().map(move |(key, bytes)| {
             let id = u64::from_be_bytes(key);
             (id, self.unpack(id, &bytes))
@@ -86,23 +89,6 @@ impl SettlementTable {
 
     pub(super) fn automatic_count(&self) -> usize {
         self.packed.size() - self.decisions.size()
-    }
-
-    /// A table with only people's decisions and these settlements.
-    pub(super) fn decisions_and(&self, ids: &[u64]) -> Self {
-        let mut packed = SpillMap::<8>::default();
-        for (key, _) in self.decisions.iter() {
-            packed.insert(key, &[]);
-        }
-        for key in ids.iter().map(|id| id.to_be_bytes()) {
-            if let Some(bytes) = self.packed.get(key) {
-                packed.insert(key, &bytes);
-            }
-        }
-        Self {
-            packed,
-            ..self.clone()
-        }
     }
 }
 
@@ -239,7 +225,7 @@ mod tests {
             leg(Source::Gap(1, 2), 0),
         ];
         let outline = Box::new(Outline {
-            bank_reference: Some(number.to_string()),
+            bank_reference: Some(number.to_string().into()),
             ..Outline::default()
         });
         Settlement {

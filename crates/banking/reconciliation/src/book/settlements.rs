@@ -3,7 +3,8 @@
 use super::proof::Place;
 use super::record::{Change, Finding, Item, Leg, Outline, Rule, Source, net};
 use super::{Book, BreakKind, Origin, Record, Side, check_note};
-use crate::{ReconcileError, decimal_string};
+use crate::{ReconcileError, decimal_string, memory};
+use budget::Refusal;
 use jiff::civil::Date;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -73,6 +74,10 @@ impl Settlement {
         self.findings.len() == 1
     }
 
+    fn matched_legs(&self) -> &[Leg] {
+        if self.is_resolution() { &[] } else { &self.legs }
+    }
+
     /// The ledger's debits minus the bank's.
     pub(super) fn difference(&self) -> i128 {
         self.legs
@@ -82,30 +87,31 @@ impl Settlement {
     }
 
     /// The items as they are once this is undone.
-    pub(super) fn items(&self) -> Vec<Item> {
+    pub(super) fn items(&self) -> Result<Vec<Item>, Refusal> {
         let restore = |leg: &Leg| {
             let side = if leg.debit < 0 { Side::Credit } else { Side::Debit };
             let mut item = Item::new(leg.source, side, leg.debit.unsigned_abs(), leg.date);
             if let Source::Entry(_, position) = leg.source {
-                item.description = format!("The match of the statement's entry {} was undone.", position + 1);
+                item.description =
+                    format!("The match of the statement's entry {} was undone.", position + 1).into();
             }
             item
         };
         let mut items: Vec<Item> = match self.rule {
-            Some(_) => self.legs.iter().map(restore).collect(),
-            None => self.findings.iter().map(|it| it.item.clone()).collect(),
+            Some(_) => memory::collect(self.legs.iter().map(restore))?,
+            None => self.findings.iter().map(|it| Item::clone(&it.item)).collect(),
         };
         for item in &mut items {
             item.is_manual |= !self.is_resolution() && item.source.origin() == Origin::Statement;
         }
-        items
+        Ok(items)
     }
 }
 
 impl Book {
     pub(super) fn settle(&mut self, settlement: Settlement) {
         self.last_settlement_id += 1;
-        self.add_to_totals(&settlement, i128::wrapping_add);
+        self.add_to_totals(settlement.matched_legs(), i128::wrapping_add);
         self.settlements.insert(self.last_settlement_id, settlement);
     }
 
@@ -128,14 +134,14 @@ impl Book {
         let Some(settlement) = self.settlements.remove(id) else {
             return;
         };
-        self.add_to_totals(&settlement, i128::wrapping_sub);
+        self.add_to_totals(settlement.matched_legs(), i128::wrapping_sub);
         for transfer in settlement.legs.iter().filter_map(|leg| leg.source.transfer()) {
             self.known_transfers.remove(transfer.to_be_bytes());
         }
     }
 
-    fn add_to_totals(&mut self, settlement: &Settlement, add: fn(i128, i128) -> i128) {
-        for leg in settlement.legs.iter().filter(|_| !settlement.is_resolution()) {
+    pub(super) fn add_to_totals(&mut self, legs: &[Leg], add: fn(i128, i128) -> i128) {
+        for leg in legs {
             let total = self.matched_totals.entry(Place::of(leg)).or_default();
             *total = add(*total, leg.difference());
         }
@@ -146,18 +152,29 @@ impl Book {
     }
 
     /// The settlements that involve one of these statements.
-    pub(super) fn settlements_of(&self, statements: &BTreeSet<usize>) -> Vec<(u64, Settlement)> {
-        if statements.is_empty() {
-            return Vec::new();
-        }
-        let all = self.settlements.iter();
-        all.filter(|(_, it)| it.legs.iter().any(|leg| leg.source.is_in(statements)))
-            .collect()
+    pub(super) fn settlements_of(
+        &self,
+        statements: &BTreeSet<usize>,
+    ) -> impl Iterator<Item = Result<(u64, Settlement), Refusal>> {
+        let is_involved = |it: &Settlement| it.legs.iter().any(|leg| leg.source.is_in(statements));
+        let found = (!statements.is_empty()).then(|| self.settlements.search(is_involved));
+        found.into_iter().flatten()
     }
 
-    /// The numbers of the matches and closed breaks, oldest first. With a transfer, only the one that contains it.
-    pub fn match_ids(&self, transfer: Option<u128>) -> impl Iterator<Item = u64> {
-        self.settlements.ids(transfer)
+    /// The numbers of the matches and closed breaks, oldest first.
+    pub fn match_ids(&self) -> impl Iterator<Item = u64> {
+        self.settlements.ids()
+    }
+
+    /// The number of the match or closed break that contains a transfer. This may read all matches.
+    ///
+    /// # Errors
+    /// Fails if the request is stopped.
+    pub fn match_of(&self, transfer: u128) -> Result<Option<u64>, ReconcileError> {
+        let has_transfer =
+            |it: &Settlement| it.legs.iter().any(|leg| leg.source.transfer() == Some(transfer));
+        let found = self.settlements.search(has_transfer).next().transpose()?;
+        Ok(found.map(|(id, _)| id))
     }
 
     /// A match or a closed break, unless it was undone.
@@ -228,7 +245,7 @@ impl Book {
             ([], _) | (_, []) => invalid("all breaks have the same origin".to_owned()),
             ([theirs], [ours]) => self.plan_match(theirs.id, ours.id, note, now_ns, actor),
             _ => {
-                let [theirs, ours] = [&theirs, &ours].map(|side| net(side.iter().map(|it| &it.item)));
+                let [theirs, ours] = [&theirs, &ours].map(|side| net(side.iter().map(|it| &*it.item)));
                 let note = check_note(note, theirs.is_none() || theirs != ours)?;
                 Ok(self.record(
                     Change::Group {
@@ -264,16 +281,12 @@ impl Book {
                 _ => BreakKind::missing(item.source.origin()),
             },
             counterpart: None,
-            item,
+            item: item.into(),
         };
+        let items = settlement.items()?.into_iter();
         let change = Change::Unmatch {
             match_id,
-            opened: settlement
-                .items()
-                .into_iter()
-                .zip(self.last_break_id + 1..)
-                .map(reopen)
-                .collect(),
+            opened: memory::collect(items.zip(self.last_break_id + 1..).map(reopen))?,
             note: check_note(note, false)?,
         };
         Ok(self.record(change, now_ns, actor))

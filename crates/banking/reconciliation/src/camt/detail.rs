@@ -1,11 +1,12 @@
 //! Reads the payments within an entry, with their parties.
 
 use super::{
-    StatedAmount, XmlResult, limit_repeats, read_account_id, read_amount, read_is_debit, text_at, visit_path,
+    StatedAmount, XmlResult, limit_repeats, read_account_id, read_amount, read_is_debit, stopped, text_at,
+    visit_path,
 };
 use crate::references::reference;
 use crate::statement::join_words;
-use crate::{Detail, Entry};
+use crate::{Detail, Entry, memory};
 use payments::xml::{Cursor, Tag};
 
 /// The limit on the remittance information of one payment.
@@ -32,11 +33,9 @@ pub(super) struct StatedDetail {
 }
 
 impl StatedDetail {
-    pub(super) fn add_to(self, entry: &mut Entry, is_entry_debit: bool, own_account: &str) {
+    pub(super) fn add_to(self, entry: &mut Entry, is_entry_debit: bool, own_account: &str) -> XmlResult {
         let detail = self.finish(entry, is_entry_debit, own_account);
-        // Most entries have one detail, but a first push would allocate room for four.
-        entry.details.reserve_exact(usize::from(entry.details.is_empty()));
-        entry.details.push(detail);
+        memory::push(&mut entry.details, detail).map_err(stopped)
     }
 
     fn add_amount(&mut self, cursor: &mut Cursor<'_>, tag: &Tag, rank: u8) -> XmlResult {

@@ -5,7 +5,7 @@ use api::error::ApiError;
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
 use api::rest::endpoint::Endpoint;
-use api::rest::input::{FileBody, Input, LargeFile};
+use api::rest::input::{FileBody, Input};
 use api::rest::params::{self, count_parameter};
 use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
@@ -20,7 +20,9 @@ use compliance::{ComplianceError, StatementImport};
 use controls::compliance::ComplianceSetting;
 use ledger::AccountId;
 use node::SystemClock;
-use reconciliation::{Book, Options, Proof, ReadLimits, ReconcileError, Record, Report, StatementFile};
+use reconciliation::{
+    Book, Options, Proof, ReadLimits, ReconcileError, Record, Report, StatementError, StatementFile,
+};
 use std::sync::Arc;
 
 /// The smallest, default and largest `window_days`.
@@ -176,6 +178,17 @@ async fn prove(
     within(call, service.prove_balances(account, book.clone())).await
 }
 
+/// Runs work that grows with a book on the node's low-priority threads.
+async fn compute<T: Send + 'static>(
+    call: &Call,
+    book: &Arc<Book>,
+    work: impl FnOnce(&Book) -> Result<T, ReconcileError> + Send + 'static,
+) -> Result<T, ApiError> {
+    let book = book.clone();
+    let job = node::run_query(move || Ok(work(&book)));
+    within(call, async move { job.await?.map_err(ComplianceError::from) }).await
+}
+
 async fn balances(state: ApiState, call: Call, input: Input) -> RestResult<ReconciliationBalances> {
     let [offset] = params::parse_query(input.uri.query(), &["offset"])?;
     let (account, book) = load(&state, &call, &input.path_value).await?;
@@ -195,10 +208,25 @@ async fn matches(state: ApiState, call: Call, input: Input) -> RestResult<Reconc
         .map(|text| params::parse_id("transfer_id", &text))
         .transpose()?;
     let (_, book) = load(&state, &call, &input.path_value).await?;
-    let (ids, next_offset) = page(book.match_ids(transfer), offset.as_deref())?;
+    let (ids, next_offset) = match transfer {
+        Some(transfer) => {
+            let found = compute(&call, &book, move |book| book.match_of(transfer)).await?;
+            page(found.into_iter(), offset.as_deref())?
+        }
+        None => page(book.match_ids(), offset.as_deref())?,
+    };
+    let views = compute(&call, &book, move |book| {
+        let mut views = Vec::new();
+        for id in ids {
+            budget::checkpoint()?;
+            views.extend(book.match_view(id));
+        }
+        Ok(views)
+    });
+    let matches = views.await?;
     json_response(&ReconciliationMatches {
         summary: book.summary(local_clock_ns(&state)?),
-        matches: ids.into_iter().filter_map(|id| book.match_view(id)).collect(),
+        matches,
         next_offset,
     })
 }
@@ -253,39 +281,55 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
         params::flag("dry_run", dry_run)?,
         state.gateway.refuses_card_numbers(),
     );
-    let permit = state.reconciliation_worker.acquire(call.deadline).await?;
-    let reading = state
-        .import_workers
-        .run(call.deadline, move || Ok((parse_file(file, redacts)?, permit)));
-    let (StatementFile { statements, warnings }, permit) = reading.await?;
-    let import = StatementImport {
-        account: account.id,
-        statements,
-        options,
-        actor: actor_number(&call),
-        permit: Box::new(permit),
+    let permit = Arc::new(state.reconciliation_worker.acquire(call.deadline).await?);
+    // Planning consumes the statements, so a second attempt needs the file. It is kept compressed.
+    let pack = move || {
+        let bytes: &[u8] = file.as_ref();
+        reconciliation::pack_for_upload(bytes).map_err(invalid_file)
     };
-    let report: Report = state
-        .gateway
-        .reconcile(call.auth_request(), import, is_dry_run)
-        .await?;
-    json_response(&Report { warnings, ..report })
+    let packed = Arc::new(state.import_workers.run(call.deadline, pack).await?);
+    loop {
+        let (packed, permit) = (packed.clone(), permit.clone());
+        let reading = state
+            .import_workers
+            .run(call.deadline, move || Ok((parse_file(&packed, redacts)?, permit)));
+        let (StatementFile { statements, warnings }, permit) = reading.await?;
+        let import = StatementImport {
+            account: account.id,
+            statements,
+            options: options.clone(),
+            actor: actor_number(&call),
+            permit,
+        };
+        let reconciled = state.gateway.reconcile(call.auth_request(), import, is_dry_run);
+        if let Some(report) = reconciled.await? {
+            return json_response(&Report { warnings, ..report });
+        }
+    }
 }
 
-fn parse_file(file: LargeFile, redacts_card_numbers: bool) -> Result<StatementFile, ApiError> {
-    let parsed = reconciliation::read_statements_from(std::io::Cursor::new(file), ReadLimits::STREAMED);
-    let mut parsed = parsed.map_err(|error| ApiError::InvalidFile {
+fn invalid_file(error: StatementError) -> ApiError {
+    ApiError::InvalidFile {
         detail: error.to_string(),
         line: None,
-    })?;
+    }
+}
+
+fn parse_file(file: &[u8], redacts_card_numbers: bool) -> Result<StatementFile, ApiError> {
+    let parsed = reconciliation::read_statements_from(std::io::Cursor::new(file), ReadLimits::STREAMED);
+    let mut parsed = parsed.map_err(invalid_file)?;
     // A bank's statement cannot be sent back for correction.
     if redacts_card_numbers {
-        parsed.statements.iter_mut().for_each(redact_card_numbers);
+        parsed
+            .statements
+            .iter_mut()
+            .try_for_each(redact_card_numbers)
+            .map_err(invalid_file)?;
     }
     Ok(parsed)
 }
 
-fn redact_card_numbers(statement: &mut reconciliation::Statement) {
+fn redact_card_numbers(statement: &mut reconciliation::Statement) -> Result<(), StatementError> {
     for entry in &mut statement.entries {
         let details = entry.details.iter_mut().flat_map(|it| {
             let references = it.end_to_end_id.iter_mut().chain(&mut it.owner_reference);
@@ -296,9 +340,11 @@ fn redact_card_numbers(statement: &mut reconciliation::Statement) {
         });
         let references = entry.bank_reference.iter_mut().chain(&mut entry.batch_id);
         for text in details.chain(references).chain([&mut entry.description]) {
+            budget::checkpoint()?;
             *text = card_numbers::redact(text).into_owned();
         }
     }
+    Ok(())
 }
 
 async fn resolve(state: ApiState, call: Call, mut input: Input<ResolveBreak>) -> RestResult<Reconciliation> {
@@ -332,8 +378,10 @@ async fn unmatch(state: ApiState, call: Call, mut input: Input<UndoMatch>) -> Re
         note.map(|it| it.0).unwrap_or_default(),
         SystemClock::wall_clock_now().0,
     );
-    let planned = book.plan_unmatch(match_id.0, &note, now, actor_number(&call));
-    decide(&state, &call, account, book, planned).await
+    let actor = actor_number(&call);
+    let plan = move |book: &Book| book.plan_unmatch(match_id.0, &note, now, actor);
+    let record = compute(&call, &book, plan).await?;
+    decide(&state, &call, account, book, Ok(record)).await
 }
 
 async fn explain_opening(
@@ -362,13 +410,16 @@ async fn decide(
 ) -> RestResult<Reconciliation> {
     // While this reference exists, applying the record would copy the book.
     drop(book);
-    let record = planned.map_err(ComplianceError::from)?;
+    let record = Arc::new(planned.map_err(ComplianceError::from)?);
     state
         .gateway
         .check_for_card_number("note", record.note().unwrap_or_default())?;
     let service = state.gateway.compliance_service(call.auth_request())?;
     service.check_record_version(&record)?;
+    within(call, service.check_growth(account, record.clone())).await?;
     let (action, attachment) = service.reconciliation_command(account, &record);
+    drop(record);
+    budget::begin_changes().map_err(|refusal| ComplianceError::Reconcile(refusal.into()))?;
     state
         .gateway
         .record_compliance(call.auth_request(), action, attachment)

@@ -97,6 +97,18 @@ pub fn test_bank(first: u64, count: u64) -> Result<()> {
     run(command.arg("--no-capture"))
 }
 
+/// Runs the full size of the test whose small size the merge gate runs.
+pub fn test_resources() -> Result<()> {
+    let mut command = nextest_command(
+        "resources",
+        &binary_tests(),
+        "test(/^resources::.*::manual_/)",
+        "all",
+    )?;
+    command.env(binary::OVERRIDE_VARIABLE, binary::candidate()?);
+    run(command.args(["--profile", "long", "--ignore-default-filter", "--no-capture"]))
+}
+
 /// Runs all seeds of the property tests whose first seeds the merge gate runs.
 pub fn test_properties() -> Result<()> {
     setup::install()?;

@@ -554,7 +554,9 @@ impl Gateway {
             }
         }
         // The import is final. Loading it now spares the next read, whose deadline is shorter.
-        let _loaded = self.await_read(request.deadline, service.book(account)).await;
+        let _loaded = self
+            .await_read(request.deadline, budget::exempt(service.book(account)))
+            .await;
         Ok(Some(plan.report))
     }
 }

@@ -287,13 +287,12 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
         let bytes: &[u8] = file.as_ref();
         reconciliation::pack_for_upload(bytes).map_err(invalid_file)
     };
-    let packed = Arc::new(state.import_workers.run(call.deadline, pack).await?);
+    let packed = Arc::new(node::run_query(|| Ok(pack())).await??);
     loop {
         let (packed, permit) = (packed.clone(), permit.clone());
-        let reading = state
-            .import_workers
-            .run(call.deadline, move || Ok((parse_file(&packed, redacts)?, permit)));
-        let (StatementFile { statements, warnings }, permit) = reading.await?;
+        let reading = node::run_query(move || Ok((parse_file(&packed, redacts), permit)));
+        let (parsed, permit) = reading.await?;
+        let StatementFile { statements, warnings } = parsed?;
         let import = StatementImport {
             account: account.id,
             statements,

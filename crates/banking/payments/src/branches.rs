@@ -139,6 +139,7 @@ impl BranchOwners {
             .filter(|(_, owner)| !matches!(owner, OwningBranch::Recorded(_)))
         {
             for limit in HISTORY_SEARCH_LIMITS {
+                budget::checkpoint()?;
                 let latest_transfers = ledger.latest_transfers(key.0, limit)?;
                 if let Some((_, branch)) = latest_transfers
                     .iter()
@@ -179,12 +180,12 @@ impl BranchOwners {
         ];
         sides.into_iter().find_map(|(account, agent, path, reason)| {
             let (first_branch, second_branch) = branch_ids(agent).find_map(|(kind, branch)| match self.0.get(&(account.id(), kind))? {
-                OwningBranch::Disputed(first_branch, second_branch) => Some((first_branch.clone(), second_branch.clone())),
-                OwningBranch::Recorded(recorded) if *recorded != branch => Some((recorded.clone(), branch)),
+                OwningBranch::Disputed(first_branch, second_branch) => Some((first_branch, format!("{second_branch:.70}"))),
+                OwningBranch::Recorded(recorded) if *recorded != branch => Some((recorded, branch)),
                 _ => None,
             })?;
             let text = format!(
-                "this account number is used at branches {first_branch} and {second_branch}; include the branch in the number, or set \
+                "this account number is used at branches {first_branch:.70} and {second_branch:.70}; include the branch in the number, or set \
                  bank.unique_account_numbers = true if both mean the same account"
             );
             Some((path, reason, text))

@@ -104,6 +104,7 @@ fn pair_by_key(
     let peek_key =
         |reader: &MergeReader<'_, FINGERPRINT_WORDS>| reader.peek().map(|words| (words[0], words[1]));
     while let Some(min_key) = peek_key(&rows).into_iter().chain(peek_key(&transfers)).min() {
+        budget::checkpoint()?;
         let take_if_min =
             |reader: &mut MergeReader<'_, FINGERPRINT_WORDS>| match peek_key(reader) == Some(min_key) {
                 true => reader.next().map(|words| words.map(Fingerprint::from_words)),
@@ -141,10 +142,12 @@ fn pair_by_day(
                 .0 += 1;
         }
         while let Some(row) = rows.next_with_key(content)?.map(Fingerprint::from_words) {
-            let candidate = unpaired
-                .iter_mut()
-                .find(|(day, (count, _))| *count > 0 && day.matches(row.comparison_day, calendar));
-            if let Some((_, (count, counterpart))) = candidate {
+            budget::checkpoint()?;
+            let ranges = row.comparison_day.matching(calendar).into_iter();
+            let day = ranges
+                .flat_map(|days| unpaired.range(days))
+                .find_map(|(day, (count, _))| (*count > 0).then_some(*day));
+            if let Some((count, counterpart)) = day.and_then(|day| unpaired.get_mut(&day)) {
                 *count -= 1;
                 findings.record_relation(row.row_number, Relation::Duplicate, *counterpart);
             }
@@ -208,17 +211,17 @@ fn find_changed(
         ) = transfers.next_with_key(reference)?
         {
             let transfer = Some(MatchedTransfer::from_words([high, low, timestamp]));
-            for (_, group) in groups
-                .iter_mut()
-                .filter(|(other, _)| other.matches(ComparisonDay::from_word(day_word), calendar))
-            {
-                let differing_bits = group.creditor_amount_hash ^ creditor_amount_hash;
-                group.transfer_count += 1;
-                group.has_same_content |= group.content_hash == content_hash;
-                group.first_transfer = group.first_transfer.or(transfer);
-                group.first_similar = group
-                    .first_similar
-                    .or(transfer.filter(|_| differing_bits >> 32 == 0 || differing_bits << 32 == 0));
+            budget::checkpoint()?;
+            for days in ComparisonDay::from_word(day_word).matching(calendar) {
+                for (_, group) in groups.range_mut(days) {
+                    let differing_bits = group.creditor_amount_hash ^ creditor_amount_hash;
+                    group.transfer_count += 1;
+                    group.has_same_content |= group.content_hash == content_hash;
+                    group.first_transfer = group.first_transfer.or(transfer);
+                    group.first_similar = group
+                        .first_similar
+                        .or(transfer.filter(|_| differing_bits >> 32 == 0 || differing_bits << 32 == 0));
+                }
             }
         }
         for group in groups.values().filter(|group| !group.has_same_content) {

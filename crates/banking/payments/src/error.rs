@@ -124,7 +124,7 @@ pub enum PaymentsError {
         /// A description of the conflict.
         text: String,
     },
-    /// Reading failed, or the file changed during the import.
+    /// Reading failed or was stopped, or the file changed during the import.
     #[error("PAY-0013: reading failed")]
     Read(#[source] std::io::Error),
     /// The user's roles or policies do not allow a call.
@@ -191,6 +191,12 @@ impl From<PortError> for PaymentsError {
 impl From<std::io::Error> for PaymentsError {
     fn from(error: std::io::Error) -> Self {
         Self::Write(error)
+    }
+}
+
+impl From<budget::Refusal> for PaymentsError {
+    fn from(refusal: budget::Refusal) -> Self {
+        Self::Read(refusal.into())
     }
 }
 

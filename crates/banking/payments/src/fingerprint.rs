@@ -3,6 +3,7 @@
 use crate::calendar::{Calendar, Day};
 use crate::identity::{PaymentAttributes, References, hash, without_leading_zeros};
 use ledger::{TimestampNs, Transfer, TransferId};
+use std::ops::RangeInclusive;
 
 /// The ledger transfer that a row is matched with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,12 +57,21 @@ impl ComparisonDay {
         day: Day(u32::MAX),
     };
 
-    pub(crate) fn matches(self, other: Self, calendar: &Calendar) -> bool {
-        match self.is_undated || other.is_undated {
-            true if self == Self::ANY || other == Self::ANY => true,
-            true => calendar.is_within_undated_window(self.day, other.day),
-            false => self.day == other.day,
-        }
+    /// The days that match this one, as disjoint ranges in ascending order.
+    pub(crate) fn matching(self, calendar: &Calendar) -> [RangeInclusive<Self>; 3] {
+        let range = |is_undated: bool| {
+            let window = match self.is_undated || is_undated {
+                true if self == Self::ANY => u32::MAX,
+                true => calendar.undated_window_days,
+                false => 0,
+            };
+            let at = |day: u32| Self {
+                is_undated,
+                day: Day(day.min(u32::MAX - 1)),
+            };
+            at(self.day.0.saturating_sub(window))..=at(self.day.0.saturating_add(window))
+        };
+        [range(false), range(true), Self::ANY..=Self::ANY]
     }
 
     pub(crate) fn to_word(self) -> u64 {

@@ -151,6 +151,7 @@ pub(crate) fn load_transfers(
     // Payments booked before their execution date may be older than anything read so far.
     for account in account_filters {
         for &(ledger, day) in &relevant_days {
+            budget::checkpoint()?;
             let end_of_previous_day = calendar.start_of(day).0.max(2) - 1;
             let query = HistoryQuery {
                 debtor: account,

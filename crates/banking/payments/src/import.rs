@@ -208,6 +208,7 @@ fn find_existing_payments(
     let (mut history, mut is_history_loaded) = (history::History::default(), false);
     let mut corrected_rows = CorrectedRows::default();
     rows::for_each_chunk(context, outline, file, &mut |chunk| {
+        budget::reserve(0)?;
         let bookable_rows = || {
             chunk
                 .iter()

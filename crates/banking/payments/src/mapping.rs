@@ -111,6 +111,14 @@ impl Mapping {
         Self::parse(&text, &file)
     }
 
+    /// Bounds the memory that [`Mapping::parse`] takes. It has no checkpoint, because payments parse the stored mapping.
+    #[must_use]
+    pub fn parse_bytes_max(text: &str) -> usize {
+        const BYTES_PER_TABLE: usize = 1_200;
+        const BYTES_PER_LETTER: usize = 128;
+        text.matches(['.', '{', '[']).count() * BYTES_PER_TABLE + text.len() * BYTES_PER_LETTER
+    }
+
     /// Parses and validates the text of a mapping file. `name` is used in error messages.
     ///
     /// # Errors
@@ -309,13 +317,17 @@ impl Mapping {
         let iban = account
             .filter(|account| matches!(account, AccountRef::Iban(_)))
             .map(AccountRef::id);
+        let bank_keys = [&agent.bic, &agent.member_id].map(|id| id.as_deref().map(bank_key));
         let rule = self
             .file
             .clearing
             .iter()
             .map(toml::Spanned::get_ref)
             .filter(|rule| {
-                rule_matches_agent(rule, agent) && matches_optional_prefix(&rule.iban_prefix, iban)
+                bank_keys
+                    .iter()
+                    .any(|key| matches_optional_prefix(&rule.agent, key.as_deref()))
+                    && matches_optional_prefix(&rule.iban_prefix, iban)
             })
             .filter(|rule| rule.currency.as_ref().is_none_or(|code| *code == currency.code))
             .max_by_key(|rule| specificity(rule))
@@ -411,16 +423,6 @@ fn matches_optional_prefix(pattern: &Option<String>, given: Option<&str>) -> boo
     pattern
         .as_ref()
         .is_none_or(|pattern| given.is_some_and(|given| matches_prefix(pattern, given)))
-}
-
-/// Whether the rule applies to the bank, by either its BIC or its member id.
-fn rule_matches_agent(rule: &ClearingRule, agent: &Agent) -> bool {
-    let (bic, member_id) = (
-        agent.bic.as_deref().map(bank_key),
-        agent.member_id.as_deref().map(bank_key),
-    );
-    matches_optional_prefix(&rule.agent, bic.as_deref())
-        || matches_optional_prefix(&rule.agent, member_id.as_deref())
 }
 
 /// Normalizes a bank identifier: upper case, without the optional `XXX` suffix of a head office.

@@ -197,6 +197,7 @@ impl FileOutline {
     ) -> Result<Self, PaymentsError> {
         let (mut builder, is_csv) = (OutlineBuilder::default(), file.is_csv());
         let mut file = file.walk(&mut |event| {
+            budget::checkpoint()?;
             match event {
                 WalkEvent::Payment(visited) => {
                     if let Some(directory) = &mut directory {
@@ -243,6 +244,7 @@ impl FileOutline {
     pub(crate) fn debited_accounts(&self) -> impl Iterator<Item = io::Result<AccountDebits>> {
         let mut reader = None;
         let mut next = move || {
+            budget::checkpoint()?;
             let reader = match &mut reader {
                 Some(reader) => reader,
                 None => reader.insert(self.debit_records.reader()?),

@@ -21,6 +21,11 @@ use crate::walk::{self, PaymentFile, Visitor};
 use crate::xml::{Cursor, Tag};
 use crate::{AccountRef, LocatedError, PaymentsError, identifiers};
 
+/// Each payment repeats the parties and issues of its batch and of the group header. A file may repeat this much for
+/// each payment, and [`REPEATED_EXTRA_BYTES_MAX`] in addition.
+const REPEATED_BYTES_PER_PAYMENT_MAX: usize = 4 << 10;
+const REPEATED_EXTRA_BYTES_MAX: usize = 64 << 20;
+
 /// Reads a whole file into memory. Nothing is booked until all of it has been read, because the control sums
 /// must be checked first.
 ///
@@ -212,6 +217,28 @@ struct GroupHeader {
     declared_totals: DeclaredTotals,
 }
 
+#[derive(Default)]
+struct RepeatedText {
+    payment_count: usize,
+    bytes: usize,
+}
+
+impl RepeatedText {
+    fn add(&mut self, header: &impl serde::Serialize, times: usize, line: u64) -> Result<(), PaymentsError> {
+        let size = postcard::experimental::serialized_size(header).map_err(std::io::Error::other)?;
+        self.bytes += size * times;
+        if self.bytes <= REPEATED_EXTRA_BYTES_MAX + self.payment_count * REPEATED_BYTES_PER_PAYMENT_MAX {
+            return Ok(());
+        }
+        let text = format!(
+            "{times} payments repeat the {size} bytes of this header, and the limit is \
+             {REPEATED_BYTES_PER_PAYMENT_MAX} bytes each plus {} MiB; shorten its names and addresses",
+            REPEATED_EXTRA_BYTES_MAX >> 20
+        );
+        Err(PaymentsError::Xml(LocatedError::new(line, "", text)))
+    }
+}
+
 fn parse_initiation(
     cursor: &mut Cursor<'_>,
     version: Pain001Version,
@@ -219,13 +246,19 @@ fn parse_initiation(
 ) -> Result<Initiation, PaymentsError> {
     let mut header: Option<GroupHeader> = None;
     let mut batch_count = 0;
+    let (mut repeated, mut header_line) = (RepeatedText::default(), 0);
     cursor.visit_children(|cursor, tag| {
         match tag.name() {
             "GrpHdr" if header.is_some() => return Err(cursor.content_error("occurs twice")),
-            "GrpHdr" => header = Some(parse_group_header(cursor)?),
+            "GrpHdr" => {
+                header_line = cursor.line();
+                header = Some(parse_group_header(cursor)?);
+            }
             "PmtInf" => {
                 cursor.append_index_to_path(batch_count + 1);
-                let batch = batch::parse_batch(cursor, batch_count, visitor)?;
+                let (batch, payment_count) = batch::parse_batch(cursor, batch_count, visitor)?;
+                repeated.payment_count += payment_count;
+                repeated.add(&batch, payment_count, batch.line)?;
                 visitor(walk::WalkEvent::BatchEnd(batch_count, &batch))?;
                 batch_count += 1;
             }
@@ -242,6 +275,8 @@ fn parse_initiation(
     if batch_count == 0 {
         return Err(cursor.content_error("PmtInf is missing, so the file contains no payments"));
     }
+    let shared = (&header.initiator, &header.created, &header.issues);
+    repeated.add(&shared, repeated.payment_count, header_line)?;
     Ok(Initiation {
         source: SourceFormat::Pain001(version),
         message_id,

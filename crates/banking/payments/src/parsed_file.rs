@@ -31,8 +31,6 @@ struct Spool {
     chunks: Vec<usize>,
     /// The records that follow the last chunk.
     tail: Vec<u8>,
-    /// That of the last payment, until it ends.
-    batch: Option<Batch>,
 }
 
 fn nonce(chunk: usize) -> Nonce {
@@ -58,23 +56,18 @@ impl Spool {
             key: LazyCell::new(random_key),
             chunks: Vec::new(),
             tail: Vec::new(),
-            batch: None,
         }
     }
 
     fn add(&mut self, event: &WalkEvent<'_>) -> io::Result<()> {
         match event {
             WalkEvent::Payment(visited) => {
-                if self.batch.as_ref() != Some(visited.batch) {
-                    self.batch = Some(visited.batch.clone());
+                if visited.index == 0 {
                     self.push(&Record::Batch(visited.batch_index, Cow::Borrowed(visited.batch)))?;
                 }
                 self.push(&Record::Payment(visited.index, Cow::Borrowed(&visited.payment)))
             }
-            WalkEvent::BatchEnd(index, batch) => {
-                self.batch = None;
-                self.push(&Record::BatchEnd(*index, Cow::Borrowed(batch)))
-            }
+            WalkEvent::BatchEnd(index, batch) => self.push(&Record::BatchEnd(*index, Cow::Borrowed(batch))),
         }
     }
 

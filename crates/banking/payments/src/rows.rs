@@ -143,11 +143,15 @@ pub(crate) fn for_each_chunk(
         let (sender, chunks) = mpsc::sync_channel(0);
         // Sending fails only after `visit` has, whose error is the one that is returned.
         let mut send = move |chunk| {
-            sender
-                .send(chunk)
+            // Entering the scope again attributes the chunk to the request, without a checkpoint that could fail.
+            budget::inherit(|| sender.send(chunk))()
                 .map_err(|_| PaymentsError::Read(std::io::ErrorKind::BrokenPipe.into()))
         };
-        let reader = scope.spawn(move || read_chunks(context, outline, file, &mut send));
+        let reader = scope.spawn(budget::inherit(move || {
+            let result = read_chunks(context, outline, file, &mut send);
+            budget::heap::publish();
+            result
+        }));
         chunks.into_iter().try_for_each(visit)?;
         reader
             .join()

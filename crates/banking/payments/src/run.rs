@@ -187,6 +187,7 @@ impl<'a> BookingPass<'a> {
     ) -> Result<ImportReport, ImportFailure> {
         let mut findings_reader = findings.reader().map_err(PaymentsError::from)?;
         rows::for_each_chunk(self.context, self.outline, file, &mut |mut chunk| {
+            self.check_budget()?;
             let mut submissions = Vec::new();
             for (index, row) in chunk.iter_mut().enumerate() {
                 let findings = RowFindings::read(&mut findings_reader, row.number)?;
@@ -235,6 +236,19 @@ impl<'a> BookingPass<'a> {
                 error,
                 report: Some(Box::new(self.report)),
             }),
+        }
+    }
+
+    /// A dry run stops at once. An import that has booked stops booking, and still reports every row.
+    fn check_budget(&mut self) -> Result<(), PaymentsError> {
+        let is_changing =
+            budget::Allowance::current().is_some_and(|it| it.phase() == budget::Phase::Changing);
+        match budget::reserve(0) {
+            Err(refusal) if is_changing && self.has_started_booking => {
+                self.booking_error.get_or_insert(refusal.into());
+                Ok(())
+            }
+            result => Ok(result?),
         }
     }
 

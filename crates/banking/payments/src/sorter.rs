@@ -63,6 +63,7 @@ impl<const N: usize> Sorter<N> {
     }
 
     pub(crate) fn finish(mut self) -> io::Result<SortedRecords<N>> {
+        budget::reserve(0)?;
         if self.file.is_some() {
             self.spill();
             self.buffer = Vec::new();

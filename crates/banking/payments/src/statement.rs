@@ -290,8 +290,10 @@ fn write_entries(
     };
     let mut has_more = context.last_entry_at >= request.from;
     while has_more {
+        budget::reserve(0)?;
         let page = port.entries(request.account, request.from, context.last_entry_at, cursor)?;
         for row in page.rows {
+            budget::checkpoint()?;
             if request.with_pending {
                 track_pending(&mut open_pending, &row);
             }
@@ -324,6 +326,7 @@ fn write_entries(
     let mut pending_rows: Vec<EntryRow> = open_pending.into_values().collect();
     pending_rows.sort_by_key(|row| row.number);
     for row in pending_rows {
+        budget::checkpoint()?;
         let direction = entry_direction(request.account, &row)?;
         summary.pending_count += write(postings.push(row, direction), false)?;
     }

@@ -16,6 +16,10 @@ const DEPTH_MAX: usize = 40;
 const TEXT_BYTES_MAX: usize = 64 * 1024;
 /// The maximum size of a tag, comment or skipped text.
 const TOKEN_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The maximum length of an element's name.
+const NAME_BYTES_MAX: usize = 256;
+/// The maximum length of a path, which each issue repeats, and of a namespace, which is compared for each element.
+const PATH_BYTES_MAX: usize = 1024;
 
 /// Reads elements in order; every error names the line and the path.
 pub struct Cursor<'a> {
@@ -326,12 +330,16 @@ impl<'a> Cursor<'a> {
 
     fn read_node(&mut self, buffer: &mut Vec<u8>) -> Result<Node, PaymentsError> {
         loop {
+            budget::checkpoint()?;
             buffer.clear();
             self.reader.get_mut().set_read_limit(TOKEN_BYTES_MAX);
             let event = match self.reader.read_event_into(buffer) {
                 Ok(event) => event,
                 Err(quick_xml::Error::Io(error)) if !text::is_read_limit_exceeded(&error) => {
                     return Err(text::to_payments_error(&error));
+                }
+                Err(quick_xml::Error::Io(error)) => {
+                    return Err(self.malformed_error(format!("{error} of {TOKEN_BYTES_MAX} bytes")));
                 }
                 Err(error) => return Err(self.malformed_error(error.to_string())),
             };
@@ -385,16 +393,25 @@ impl<'a> Cursor<'a> {
         if self.parent_path_lengths.len() == DEPTH_MAX {
             return Err(self.malformed_error(format!("elements nest more than {DEPTH_MAX} deep")));
         }
-        if start.attributes_raw().len() > TEXT_BYTES_MAX || start.name().0.len() > 256 {
-            return Err(self.malformed_error("the start tag is too long"));
+        if start.attributes_raw().len() > TEXT_BYTES_MAX || start.name().0.len() > NAME_BYTES_MAX {
+            return Err(self.malformed_error(format!("the start tag is too long: a name may have {NAME_BYTES_MAX} bytes, and attributes {TEXT_BYTES_MAX}")));
         }
         self.parent_path_lengths.push(self.path.len());
         if !self.path.is_empty() {
             self.path.push('/');
         }
         self.path.push_str(start.local_name().into_inner());
-        if let ResolveResult::Unknown(prefix) = self.reader.resolver().resolve_element(start.name()).0 {
-            return Err(self.malformed_error(format!("the prefix {prefix:?} is not declared")));
+        let namespace_length = match self.reader.resolver().resolve_element(start.name()).0 {
+            ResolveResult::Bound(namespace) => namespace.0.len(),
+            ResolveResult::Unbound => 0,
+            ResolveResult::Unknown(prefix) => {
+                return Err(self.malformed_error(format!("the prefix {prefix:?} is not declared")));
+            }
+        };
+        if namespace_length.max(self.path.len()) > PATH_BYTES_MAX {
+            return Err(self.malformed_error(format!(
+                "the element's path or namespace is longer than {PATH_BYTES_MAX} bytes"
+            )));
         }
         for attribute in start.attributes() {
             let validation = attribute

@@ -1,6 +1,7 @@
 //! Detects a file's encoding from its bytes.
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use crate::TextError;
+use encoding_rs::{EncoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 /// Recognizes UTF-8 and UTF-16, with or without a byte order mark.
 pub(crate) fn unicode(bytes: &[u8]) -> Option<&'static Encoding> {
@@ -20,21 +21,22 @@ pub(crate) fn unicode(bytes: &[u8]) -> Option<&'static Encoding> {
 
 /// The encoding that an XML file declares. Otherwise Windows-1252, unless the bytes look like damaged UTF-8 or like
 /// the code page of another script.
-pub(crate) fn legacy(bytes: &[u8]) -> Option<&'static Encoding> {
+pub(crate) fn legacy(bytes: &[u8]) -> Result<&'static Encoding, TextError> {
     let label = declared_encoding(bytes).filter(|_| bytes.starts_with(b"<?xml"));
     if let Some(declared) = label.and_then(|label| Encoding::for_label(label.as_bytes())) {
-        return Some(declared);
+        return Ok(declared);
     }
     let (mut valid, mut invalid) = (0, 0);
     for chunk in bytes.utf8_chunks() {
+        budget::checkpoint()?;
         valid += chunk.valid().chars().filter(|c| !c.is_ascii()).count();
         invalid += chunk.invalid().len();
     }
     if valid >= invalid {
-        return Some(UTF_8);
+        return Ok(UTF_8);
     }
     let is_latin = bytes.split(u8::is_ascii).all(|run| run.len() < 4);
-    is_latin.then_some(WINDOWS_1252)
+    is_latin.then_some(WINDOWS_1252).ok_or(TextError::UnknownEncoding)
 }
 
 /// Recognizes UTF-16 from the start of a file: delimiters and digits have a zero byte, always on the same side.
@@ -68,14 +70,24 @@ pub fn declared_encoding(bytes: &[u8]) -> Option<String> {
 }
 
 /// Repairs UTF-8 that a spreadsheet opened as Windows-1252 and then saved as Unicode.
-pub fn undo_double_encoding(text: &str) -> Option<String> {
-    if text.is_ascii() {
-        return None;
+///
+/// # Errors
+/// Fails if the request is stopped.
+pub fn undo_double_encoding(text: &str) -> Result<Option<String>, budget::Refusal> {
+    let text = text.trim_start_matches('\u{feff}');
+    let rest = &text[Encoding::ascii_valid_up_to(text.as_bytes())..];
+    // The first byte of a UTF-8 sequence is in this range, and the second is not ASCII.
+    let rest = rest.strip_prefix(|it| ('\u{c2}'..='\u{f4}').contains(&it));
+    if !rest.is_some_and(|rest| rest.starts_with(|it: char| !it.is_ascii())) {
+        return Ok(None);
     }
-    let (bytes, _, is_lossy) = WINDOWS_1252.encode(text.trim_start_matches('\u{feff}'));
-    if is_lossy {
-        None
-    } else {
-        String::from_utf8(bytes.into_owned()).ok()
-    }
+    let length = text.chars().count();
+    budget::reserve(length)?;
+    let mut bytes = Vec::with_capacity(length);
+    let (result, _) = WINDOWS_1252
+        .new_encoder()
+        .encode_from_utf8_to_vec_without_replacement(text, &mut bytes, true);
+    Ok(String::from_utf8(bytes)
+        .ok()
+        .filter(|_| result == EncoderResult::InputEmpty))
 }

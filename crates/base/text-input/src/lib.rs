@@ -9,12 +9,15 @@ mod records;
 mod tests;
 
 pub use csv::StringRecord;
-pub use records::{DELIMITERS, Records};
+pub use records::{DELIMITERS, ROW_BYTES_MAX, ROW_CELLS_MAX, Records};
 
 use encoding_rs::{DecoderResult, Encoding, UTF_8, WINDOWS_1252};
 use flate2::read::MultiGzDecoder;
 use std::borrow::Cow;
 use std::io::Read;
+
+/// How much is decompressed or decoded between two checks of the budget.
+const CHUNK_BYTES: usize = 64 << 10;
 
 const OTHER_FORMATS: &[(&[u8], &str)] = &[
     (
@@ -50,6 +53,12 @@ pub enum TextError {
         "line {line} is not valid {encoding}, so the file is damaged or mixes encodings; save it as UTF-8"
     )]
     Malformed { encoding: &'static str, line: usize },
+    #[error("line {line}: the row is longer than {} MiB; check for a missing closing quote", ROW_BYTES_MAX >> 20)]
+    RowTooLong { line: u64 },
+    #[error("line {line}: the row has more than {ROW_CELLS_MAX} cells")]
+    RowTooWide { line: u64 },
+    #[error(transparent)]
+    Stopped(#[from] budget::Refusal),
 }
 
 /// A file's text, without a byte order mark and with `\n` as its only line ending. Owned UTF-8 is decoded in place.
@@ -59,13 +68,18 @@ pub enum TextError {
 pub fn decode(bytes: Cow<'_, [u8]>, max_bytes: usize) -> Result<String, TextError> {
     let bytes = decompress(bytes, max_bytes)?;
     refuse_other_formats(&bytes)?;
-    let encoding = encoding::unicode(&bytes).or_else(|| encoding::legacy(&bytes));
-    let encoding = encoding.ok_or(TextError::UnknownEncoding)?;
-    let text = if encoding == UTF_8 {
-        String::from_utf8(bytes.into_owned()).map_err(|error| malformed(error.as_bytes(), encoding))?
-    } else {
-        let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes);
-        text.ok_or_else(|| malformed(&bytes, encoding))?.into_owned()
+    let encoding = encoding::unicode(&bytes).map_or_else(|| encoding::legacy(&bytes), Ok)?;
+    // Measuring first avoids allocating for the worst case, which is three times the file's size.
+    let mut length = 0;
+    visit_decoded(&bytes, encoding, &mut |chunk| length += chunk.len())?;
+    let text = match bytes {
+        Cow::Owned(bytes) if encoding == UTF_8 => String::from_utf8(bytes).expect("the bytes were validated"),
+        bytes => {
+            budget::reserve(length)?;
+            let mut text = String::with_capacity(length);
+            visit_decoded(&bytes, encoding, &mut |chunk| text.push_str(chunk))?;
+            text
+        }
     };
     Ok(normalize(text))
 }
@@ -78,18 +92,21 @@ pub fn decode(bytes: Cow<'_, [u8]>, max_bytes: usize) -> Result<String, TextErro
 pub fn decode_lossy(bytes: Cow<'_, [u8]>, max_bytes: usize) -> Result<String, TextError> {
     let bytes = decompress(bytes, max_bytes)?;
     refuse_other_formats(&bytes)?;
+    budget::reserve(3 * bytes.len())?;
     let (text, _, _) = encoding::unicode(&bytes).unwrap_or(WINDOWS_1252).decode(&bytes);
     let text = text.trim_end_matches(['\0', '\u{1a}']);
     if text.contains('\0') {
         return Err(TextError::UnknownEncoding);
     }
+    budget::reserve(2 * text.len())?;
     Ok(normalize(text.replace("\r\r\n", "\n")).replace('\u{feff}', ""))
 }
 
 /// The content of a gzip file. Any other file is returned as it is.
 ///
 /// # Errors
-/// Fails if the gzip data is damaged, or if the file exceeds `max_bytes` before or after decompression.
+/// Fails if the gzip data is damaged, if the file exceeds `max_bytes` before or after decompression, or if the
+/// request is stopped.
 pub fn decompress(bytes: Cow<'_, [u8]>, max_bytes: usize) -> Result<Cow<'_, [u8]>, TextError> {
     if bytes.len() > max_bytes {
         return Err(TextError::TooLarge { max_bytes });
@@ -98,14 +115,23 @@ pub fn decompress(bytes: Cow<'_, [u8]>, max_bytes: usize) -> Result<Cow<'_, [u8]
         return Ok(bytes);
     }
     let mut content = Vec::new();
-    let mut decoder = MultiGzDecoder::new(&*bytes).take((max_bytes as u64).saturating_add(1));
-    match decoder.read_to_end(&mut content) {
-        Ok(length) if length <= max_bytes => Ok(content.into()),
-        Ok(_) => Err(TextError::ExpandsTooFar { max_bytes }),
-        Err(error) => Err(TextError::DamagedGzip(format!(
-            "{error}, after {} bytes of content",
-            content.len()
-        ))),
+    let (mut decoder, mut chunk) = (MultiGzDecoder::new(&*bytes), vec![0; CHUNK_BYTES]);
+    loop {
+        let read = decoder.read(&mut chunk).map_err(|error| {
+            TextError::DamagedGzip(format!("{error}, after {} bytes of content", content.len()))
+        })?;
+        if read == 0 {
+            content.shrink_to_fit();
+            return Ok(content.into());
+        }
+        let length = content.len() + read;
+        if length > max_bytes {
+            return Err(TextError::ExpandsTooFar { max_bytes });
+        }
+        let capacity = length.next_power_of_two().min(max_bytes);
+        budget::reserve(capacity.saturating_sub(content.capacity()))?;
+        content.reserve_exact(capacity - content.len());
+        content.extend_from_slice(&chunk[..read]);
     }
 }
 
@@ -114,25 +140,45 @@ fn refuse_other_formats(bytes: &[u8]) -> Result<(), TextError> {
     format.map_or(Ok(()), |(_, advice)| Err(TextError::OtherFormat(advice)))
 }
 
-/// Locates the first invalid byte.
-fn malformed(mut bytes: &[u8], encoding: &'static Encoding) -> TextError {
+fn visit_decoded(
+    mut bytes: &[u8],
+    encoding: &'static Encoding,
+    visit: &mut dyn FnMut(&str),
+) -> Result<(), TextError> {
     let mut decoder = encoding.new_decoder_without_bom_handling();
-    let (mut buffer, mut line) = ([0; 4096], 1);
+    let (mut chunk, mut line) = (String::with_capacity(CHUNK_BYTES), 1);
     loop {
-        let (result, read, written) = decoder.decode_to_utf8_without_replacement(bytes, &mut buffer, true);
-        line += buffer[..written].iter().filter(|&&byte| byte == b'\n').count();
+        budget::reserve(0)?;
+        chunk.clear();
+        let (result, read) = decoder.decode_to_string_without_replacement(bytes, &mut chunk, true);
+        line += chunk.matches('\n').count();
         bytes = &bytes[read..];
-        if result != DecoderResult::OutputFull {
-            let encoding = encoding.name();
-            return TextError::Malformed { encoding, line };
+        visit(&chunk);
+        match result {
+            DecoderResult::OutputFull => {}
+            DecoderResult::InputEmpty => return Ok(()),
+            DecoderResult::Malformed(..) => {
+                let encoding = encoding.name();
+                return Err(TextError::Malformed { encoding, line });
+            }
         }
     }
 }
 
+/// Works in place, because the text may be the largest allocation of the process.
 fn normalize(mut text: String) -> String {
     text.drain(..text.len() - text.trim_start_matches('\u{feff}').len());
-    if text.contains('\r') {
-        text = text.replace("\r\n", "\n").replace('\r', "\n");
+    if !text.contains('\r') {
+        return text;
     }
-    text
+    let (mut bytes, mut follows_cr) = (text.into_bytes(), false);
+    bytes.retain_mut(|byte| {
+        let ends_crlf = follows_cr && *byte == b'\n';
+        follows_cr = *byte == b'\r';
+        if follows_cr {
+            *byte = b'\n';
+        }
+        !ends_crlf
+    });
+    String::from_utf8(bytes).expect("only ASCII bytes were changed")
 }

@@ -78,11 +78,47 @@ fn records_have_their_first_line_and_an_unclosed_quote_is_found() {
         ("a\n\"", vec![1], Some(2)),
     ] {
         let (mut records, mut record) = (Records::new(text, b','), StringRecord::new());
-        let read: Vec<u64> = std::iter::from_fn(|| records.read(&mut record)).collect();
+        let read: Vec<u64> = std::iter::from_fn(|| records.read(&mut record).unwrap()).collect();
         assert_eq!(
             (read, records.unclosed_quote_line()),
             (lines, unclosed),
             "{text:?}"
         );
     }
+}
+
+#[test]
+fn rows_are_limited_in_cells_and_bytes() {
+    for (row, expected) in [
+        (",".repeat(ROW_CELLS_MAX - 1), Ok(Some(3))),
+        (",".repeat(ROW_CELLS_MAX), Err(TextError::RowTooWide { line: 3 })),
+        ("a".repeat(ROW_BYTES_MAX - 2), Ok(Some(3))),
+        (
+            "€".repeat(ROW_BYTES_MAX / 2),
+            Err(TextError::RowTooLong { line: 3 }),
+        ),
+    ] {
+        let text = format!("\n\na{row}\nb");
+        let (mut records, mut record) = (Records::new(&text, b','), StringRecord::new());
+        assert_eq!(records.read(&mut record), expected);
+        assert!(expected.is_err() || records.read(&mut record) == Ok(Some(4)));
+    }
+}
+
+#[test]
+fn a_stopped_request_is_not_the_end_of_the_file() {
+    let expired = budget::Allowance::new(
+        budget::Budget::of_process(),
+        budget::Class::Other,
+        std::time::Instant::now(),
+    );
+    let stopped = Some(budget::Refusal::Cancelled.into());
+    expired.in_scope(|| {
+        assert_eq!(decompress(gzip(b"a").into(), MAX_BYTES).err(), stopped);
+        assert_eq!(strict(b"a").err(), stopped);
+        assert_eq!(
+            Records::new("a", b',').read(&mut StringRecord::new()).err(),
+            stopped
+        );
+    });
 }

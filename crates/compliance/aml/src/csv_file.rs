@@ -9,7 +9,7 @@ use crate::{AmlError, Backtest, Decimal, Payment, Report, Rules, StructuringRule
 use foldhash::{HashMap, HashSet};
 use header::Header;
 use std::io::Read;
-use text_input::{Records, StringRecord, TextError};
+use text_input::{Records, StringRecord};
 use values::TimeKind;
 
 /// The limit applies both before and after decompression.
@@ -72,6 +72,7 @@ fn backtest(reader: &mut dyn Read, rules: &Rules, options: &CsvOptions) -> Resul
     let mut pairs = HashSet::default();
     let mut repeated_pairs = 0;
     for &payment in &table.payments {
+        budget::checkpoint()?;
         let pair = (payment.ledger, payment.payer, payment.payee);
         if options.distinct_pairs && payment.payer != payment.payee && !pairs.insert(pair) {
             repeated_pairs += 1;
@@ -94,14 +95,7 @@ fn read_text(reader: &mut dyn Read) -> Result<String, AmlError> {
     let mut bytes = Vec::new();
     let mut limited = reader.take(MAX_FILE_BYTES as u64 + 1);
     limited.read_to_end(&mut bytes).map_err(AmlError::Read)?;
-    text_input::decode(bytes.into(), MAX_FILE_BYTES).map_err(|error| {
-        AmlError::InvalidFile(match error {
-            TextError::TooLarge { .. } | TextError::ExpandsTooFar { .. } => {
-                format!("{error}; split it by period")
-            }
-            _ => error.to_string(),
-        })
-    })
+    Ok(text_input::decode(bytes.into(), MAX_FILE_BYTES)?)
 }
 
 /// A file's payments. A payment's id is its line, and its accounts are indexes into `account_names`.
@@ -120,7 +114,7 @@ impl Table {
         let (header, mut records): (Header, Records<'_>) = header::find(text, !options.ignore_amounts)?;
         let mut table = Self::default();
         let mut record = StringRecord::new();
-        while let Some(line) = records.read(&mut record) {
+        while let Some(line) = records.read(&mut record)? {
             let row = Row {
                 header: &header,
                 record: &record,

@@ -1,5 +1,7 @@
 //! Errors in rules and in backtest input. Each has a stable code.
 
+use text_input::TextError;
+
 /// Invalid rules, or a CSV file that cannot be backtested.
 #[derive(Debug, thiserror::Error)]
 pub enum AmlError {
@@ -46,5 +48,23 @@ impl AmlError {
             field: field.into(),
             reason: reason.into(),
         }
+    }
+}
+
+impl From<TextError> for AmlError {
+    fn from(error: TextError) -> Self {
+        match error {
+            TextError::Stopped(refusal) => refusal.into(),
+            TextError::TooLarge { .. } | TextError::ExpandsTooFar { .. } => {
+                Self::InvalidFile(format!("{error}; split it by period"))
+            }
+            _ => Self::InvalidFile(error.to_string()),
+        }
+    }
+}
+
+impl From<budget::Refusal> for AmlError {
+    fn from(refusal: budget::Refusal) -> Self {
+        Self::Read(refusal.into())
     }
 }

@@ -26,6 +26,9 @@ pub enum ListError {
     /// The bytes are not an output of [`List::encode`](crate::List::encode) that this version can read.
     #[error("SCR-0007: {0}")]
     Stored(String),
+    /// The request ran out of memory or time.
+    #[error("{code}: {0}", code = self.code())]
+    Stopped(String),
 }
 
 impl ListError {
@@ -36,7 +39,7 @@ impl ListError {
             Self::UnknownFormat(_) => "SCR-0002",
             Self::Encoding(_) => "SCR-0003",
             Self::Damaged(_) => "SCR-0004",
-            Self::TooLarge(_) => "SCR-0005",
+            Self::TooLarge(_) | Self::Stopped(_) => "SCR-0005",
             Self::FileSet(_) => "SCR-0006",
             Self::Stored(_) => "SCR-0007",
         }
@@ -50,9 +53,16 @@ impl ListError {
         | Self::Damaged(message)
         | Self::TooLarge(message)
         | Self::FileSet(message)
+        | Self::Stopped(message)
         | Self::Stored(message)) = &mut self;
         *message = format!("{place}: {message}");
         self
+    }
+}
+
+impl From<budget::Refusal> for ListError {
+    fn from(refusal: budget::Refusal) -> Self {
+        Self::Stopped(refusal.to_string())
     }
 }
 

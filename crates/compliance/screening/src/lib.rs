@@ -48,6 +48,8 @@ pub use source::{ListName, Source};
 pub const FILE_BYTES_MAX: usize = 256 << 20;
 /// The most names, including aliases, that a list may have.
 pub const LIST_NAMES_MAX: usize = 500_000;
+/// The most memory that the decoded text of a list and its entries may take together.
+const READING_BYTES_MAX: usize = 1 << 30;
 /// The longest name that a file may contain. Callers of [`Index::search`] should refuse longer names.
 pub const NAME_BYTES_MAX: usize = 4096;
 

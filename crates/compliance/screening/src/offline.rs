@@ -142,7 +142,10 @@ pub fn read_columns<const N: usize>(file: &[u8], columns: [&str; N]) -> Result<V
 }
 
 fn named_columns<const N: usize>(text: &str, keys: [&str; N]) -> Option<Result<Vec<[String; N]>, ListError>> {
-    let table = Table::find(text, |row| keys.iter().all(|key| row.column(&[key]).is_some()))?;
+    let table = match Table::find(text, |row| keys.iter().all(|key| row.column(&[key]).is_some())) {
+        Ok(table) => table?,
+        Err(error) => return Some(Err(error)),
+    };
     let columns = keys.map(|key| table.header.column(&[key]).unwrap_or_default());
     let read_row = |row: Result<Row, ListError>| {
         let row = row?;

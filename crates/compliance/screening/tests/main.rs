@@ -3,6 +3,7 @@
 mod containment;
 mod details;
 mod fuzz;
+mod limits;
 mod lists;
 mod matching;
 mod offline;

@@ -6,6 +6,7 @@
 use crate::text::{self, TextReader};
 use crate::{LocatedError, PaymentsError};
 use std::io::{self, BufRead};
+use text_input::ROW_CELLS_MAX;
 
 /// The maximum length of a line.
 const LINE_BYTES_MAX: usize = 1024 * 1024;
@@ -63,6 +64,10 @@ impl<'a> RecordReader<'a> {
         };
         let mut offset = 0;
         loop {
+            if record.cells.len() == ROW_CELLS_MAX {
+                let text = format!("the row has more than {ROW_CELLS_MAX} cells");
+                return Err(PaymentsError::Csv(LocatedError::new(record.line, "", text)));
+            }
             let leading_whitespace = line[offset..]
                 .find(|c: char| c == self.delimiter || !c.is_whitespace())
                 .unwrap_or(0);

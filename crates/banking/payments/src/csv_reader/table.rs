@@ -24,6 +24,8 @@ const REPORTED_NAME_CHARS_MAX: usize = 40;
 pub(crate) struct Table<'a> {
     records: RecordReader<'a>,
     columns: Vec<Column>,
+    /// The name and position of each known column.
+    positions: Vec<(&'static str, usize)>,
     headings: Vec<String>,
     /// The rows above the header that have not been returned yet.
     title_rows: std::vec::IntoIter<Record>,
@@ -41,6 +43,7 @@ enum Column {
 
 pub(crate) struct CsvRow<'t> {
     columns: &'t [Column],
+    positions: &'t [(&'static str, usize)],
     record: Record,
     /// The line number, from 1.
     pub(crate) line: u64,
@@ -95,8 +98,10 @@ impl<'a> Table<'a> {
         let mut records = RecordReader::new(text, layout.delimiter);
         let mut title_rows = Vec::new();
         let headings = loop {
+            budget::checkpoint()?;
             match records.next()? {
-                Some(record) if record.line >= layout.line && !record.is_blank() => break record,
+                Some(record) if record.is_blank() => {}
+                Some(record) if record.line >= layout.line => break record,
                 Some(record) => title_rows.push(record),
                 None => break Record::default(),
             }
@@ -118,20 +123,23 @@ impl<'a> Table<'a> {
             );
             return Err(csv_error(row.line, "", &text));
         }
+        let names = columns.iter().map(Column::name).zip(0..);
         Ok(Self {
             records,
+            positions: names.filter(|(name, _)| !name.is_empty()).collect(),
             columns,
             headings: headings.cells,
             title_rows: title_rows.into_iter(),
         })
     }
 
-    /// Returns the next row. Title rows come first; blank rows below the header are skipped.
+    /// Returns the next row. Title rows come first; blank rows are skipped.
     pub(crate) fn next(&mut self) -> Result<Option<CsvRow<'_>>, PaymentsError> {
         if let Some(record) = self.title_rows.next() {
             let (line, bytes_read) = (record.line, record.bytes_read);
             return Ok(Some(CsvRow {
                 columns: &self.columns,
+                positions: &self.positions,
                 line,
                 bytes_read,
                 record,
@@ -140,6 +148,7 @@ impl<'a> Table<'a> {
             }));
         }
         let record = loop {
+            budget::checkpoint()?;
             match self.records.next()? {
                 None => return Ok(None),
                 // Concatenated files repeat the header.
@@ -155,6 +164,7 @@ impl<'a> Table<'a> {
         let error = self.stray_cell_error(&record);
         Ok(Some(CsvRow {
             columns: &self.columns,
+            positions: &self.positions,
             line: record.line,
             bytes_read: record.bytes_read,
             record,
@@ -295,10 +305,7 @@ fn declared_delimiter(head: &str) -> Option<char> {
 impl CsvRow<'_> {
     /// Returns the cell in `column`, or `None` if it is empty or absent.
     pub(crate) fn get(&self, column: &str) -> Option<&str> {
-        let index = self
-            .columns
-            .iter()
-            .position(|other| matches!(other, Column::Known(name) if *name == column))?;
+        let &(_, index) = self.positions.iter().find(|(name, _)| *name == column)?;
         self.record
             .cells
             .get(index)

@@ -4,7 +4,7 @@
 
 use super::Mapping;
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// CSV format options that cannot be detected from a file.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -21,7 +21,7 @@ pub(crate) struct CsvOptions {
     /// Maps the header names used in files to column names.
     columns: BTreeMap<String, String>,
     /// Columns that are not read.
-    ignored: Vec<String>,
+    ignored: BTreeSet<String>,
 }
 
 /// A thousands separator. All kinds of spaces are equivalent.

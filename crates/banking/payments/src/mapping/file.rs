@@ -212,14 +212,15 @@ pub(super) fn parse(text: &str) -> Result<ParsedMapping, LocatedError> {
     let currencies = parse_currencies(text, &file)?;
     check_bank(text, &mut file)?;
     for (index, rule) in file.own.iter().enumerate() {
-        let line = line_at(text, rule.span().start);
-        check_own_account_rule(rule.get_ref(), &currencies)
-            .map_err(|(field, message)| LocatedError::new(line, format!("own[{index}].{field}"), message))?;
+        let line = || line_at(text, rule.span().start);
+        check_own_account_rule(rule.get_ref(), &currencies).map_err(|(field, message)| {
+            LocatedError::new(line(), format!("own[{index}].{field}"), message)
+        })?;
     }
     for (index, rule) in file.clearing.iter().enumerate() {
-        let line = line_at(text, rule.span().start);
+        let line = || line_at(text, rule.span().start);
         check_clearing_rule(rule.get_ref(), &currencies).map_err(|(field, message)| {
-            LocatedError::new(line, format!("clearing[{index}].{field}"), message)
+            LocatedError::new(line(), format!("clearing[{index}].{field}"), message)
         })?;
     }
     let overdraft_accounts = parse_overdraft_accounts(text, &file)?;
@@ -233,6 +234,18 @@ pub(super) fn parse(text: &str) -> Result<ParsedMapping, LocatedError> {
 /// Parses the accounts that may be overdrawn. An entry that matches no rule could never apply, so it is an
 /// error.
 fn parse_overdraft_accounts(text: &str, file: &MappingFile) -> Result<BTreeSet<AccountRef>, LocatedError> {
+    // IBANs have no scheme.
+    let mut patterns = BTreeMap::<Option<&str>, BTreeSet<String>>::new();
+    for rule in file.own.iter().map(Spanned::get_ref) {
+        let scheme = rule
+            .id_prefix
+            .as_ref()
+            .map(|_| rule.scheme.as_deref().unwrap_or(""));
+        patterns
+            .entry(scheme)
+            .or_default()
+            .extend(rule.id_prefix.iter().chain(&rule.iban_prefix).cloned());
+    }
     let mut accounts = BTreeSet::new();
     for (index, spanned) in file.overdraft.iter().enumerate() {
         let given = spanned.get_ref();
@@ -245,7 +258,14 @@ fn parse_overdraft_accounts(text: &str, file: &MappingFile) -> Result<BTreeSet<A
             )
         };
         let account = AccountRef::parse(given).map_err(|error| invalid(error.to_string()))?;
-        if !file.own.iter().any(|rule| rule.get_ref().applies_to(&account)) {
+        let scheme = match &account {
+            AccountRef::Iban(_) => None,
+            AccountRef::Other { scheme, .. } => Some(scheme.as_str()),
+        };
+        if !patterns
+            .get(&scheme)
+            .is_some_and(|it| matches_any_prefix(it, String::new(), account.id()))
+        {
             return Err(invalid(
                 "does not match any [[own]] rule; write it as an IBAN or SCHEME:ID".to_owned(),
             ));
@@ -253,6 +273,18 @@ fn parse_overdraft_accounts(text: &str, file: &MappingFile) -> Result<BTreeSet<A
         accounts.insert(account);
     }
     Ok(accounts)
+}
+
+/// Like [`matches_prefix`] for many patterns, of which it follows only those that start with `matched`.
+fn matches_any_prefix(patterns: &BTreeSet<String>, matched: String, rest: &str) -> bool {
+    let Some(first) = patterns.range::<String, _>(&matched..).next() else {
+        return false;
+    };
+    let mut letters = rest.chars();
+    let next = letters.next().filter(|_| first.starts_with(&matched));
+    let continues_with =
+        |letter| matches_any_prefix(patterns, format!("{matched}{letter}"), letters.as_str());
+    *first == matched || next.is_some_and(|it| continues_with('?') || it != '?' && continues_with(it))
 }
 
 fn line_at(text: &str, offset: usize) -> u64 {
@@ -275,11 +307,11 @@ fn key_at(text: &str, offset: usize) -> &str {
 
 fn parse_currencies(text: &str, file: &MappingFile) -> Result<BTreeMap<String, Currency>, LocatedError> {
     let mut currencies: BTreeMap<String, Currency> = BTreeMap::new();
+    let mut ledgers = BTreeSet::new();
     for (index, spanned) in file.currency.iter().enumerate() {
-        let line = line_at(text, spanned.span().start);
         let invalid = |field: &str, message: String| {
             Err(LocatedError::new(
-                line,
+                line_at(text, spanned.span().start),
                 format!("currency[{index}].{field}"),
                 message,
             ))
@@ -313,7 +345,7 @@ fn parse_currencies(text: &str, file: &MappingFile) -> Result<BTreeMap<String, C
         if name.len() > 128 {
             return invalid("name", "must have at most 128 bytes".to_owned());
         }
-        if currencies.values().any(|other| other.ledger.0 == ledger) {
+        if !ledgers.insert(ledger) {
             return invalid("ledger", format!("ledger {ledger} already has a currency"));
         }
         let currency = Currency {

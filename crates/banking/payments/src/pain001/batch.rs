@@ -40,11 +40,12 @@ const PAYMENT_UNIQUE_CHILDREN: &[&str] = &[
     "UltmtCdtr",
 ];
 
+/// Returns the batch and the number of its payments.
 pub(super) fn parse_batch(
     cursor: &mut Cursor<'_>,
     batch_index: usize,
     visitor: &mut Visitor<'_>,
-) -> Result<Batch, PaymentsError> {
+) -> Result<(Batch, usize), PaymentsError> {
     let mut batch = Batch {
         line: cursor.line(),
         ..Batch::default()
@@ -136,7 +137,7 @@ pub(super) fn parse_batch(
             "CdtTrfTxInf is missing, so the batch contains no payments",
         ));
     }
-    Ok(batch)
+    Ok((batch, payment_count))
 }
 
 fn parse_category_purpose(cursor: &mut Cursor<'_>) -> Result<Option<String>, PaymentsError> {

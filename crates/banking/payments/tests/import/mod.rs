@@ -2,6 +2,7 @@
 
 mod accounts;
 mod large_files;
+mod limits;
 mod references;
 mod rejections;
 mod retries;

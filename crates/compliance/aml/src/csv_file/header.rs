@@ -2,7 +2,7 @@
 
 use super::excerpt;
 use crate::AmlError;
-use text_input::{DELIMITERS, Records, StringRecord};
+use text_input::{DELIMITERS, Records, StringRecord, TextError};
 
 /// Exports often put a title above the header.
 const MAX_TITLE_ROWS: usize = 20;
@@ -67,8 +67,15 @@ pub(super) fn find(text: &str, needs_amount: bool) -> Result<(Header, Records<'_
     for delimiter in DELIMITERS {
         let mut records = Records::new(text, delimiter);
         for _ in 0..=MAX_TITLE_ROWS {
-            let Some(line) = records.read(&mut record) else {
-                break;
+            let line = match records.read(&mut record) {
+                Ok(Some(line)) => line,
+                Ok(None) => break,
+                Err(TextError::Stopped(refusal)) => return Err(refusal.into()),
+                // The row may fit with another delimiter.
+                Err(error) => {
+                    closest.get_or_insert((0, error.into()));
+                    break;
+                }
             };
             let candidate = Candidate {
                 line,

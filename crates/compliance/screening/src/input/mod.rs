@@ -16,18 +16,22 @@ pub(crate) fn read_text(bytes: &[u8]) -> Result<String, ListError> {
             "the file contains zero bytes, so it is damaged or is not text".into(),
         ));
     }
-    let text = undo_double_encoding(&text).unwrap_or(text);
-    let text = text.trim_start_matches('\u{feff}');
+    let mut text = undo_double_encoding(&text)?.unwrap_or(text);
+    text.drain(..text.len() - text.trim_start_matches('\u{feff}').len());
     if text.trim().is_empty() {
         return Err(ListError::Empty("the file is empty".into()));
     }
-    Ok(text.to_owned())
+    Ok(text)
 }
 
 fn list_error(error: TextError) -> ListError {
     let message = error.to_string();
     match error {
-        TextError::TooLarge { .. } | TextError::ExpandsTooFar { .. } => ListError::TooLarge(message),
+        TextError::TooLarge { .. }
+        | TextError::ExpandsTooFar { .. }
+        | TextError::RowTooLong { .. }
+        | TextError::RowTooWide { .. } => ListError::TooLarge(message),
+        TextError::Stopped(refusal) => refusal.into(),
         TextError::DamagedGzip(_) => ListError::Damaged(message),
         TextError::OtherFormat(_) => ListError::UnknownFormat(message),
         TextError::UnknownEncoding | TextError::Malformed { .. } => ListError::Encoding(message),

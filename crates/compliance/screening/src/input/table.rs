@@ -5,7 +5,7 @@ pub(crate) use text_input::DELIMITERS;
 use text_input::{Records, StringRecord};
 
 /// How many rows may precede the header.
-const TITLE_ROWS_MAX: usize = 10;
+pub(crate) const TITLE_ROWS_MAX: usize = 10;
 
 /// A row with at least one value.
 pub(crate) struct Row {
@@ -75,15 +75,22 @@ impl Row {
     }
 }
 
-/// Iterates over the rows that have a value.
+/// Iterates over the rows that have a value, up to the first error.
 pub(crate) fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Result<Row, ListError>> {
     let mut records = Records::new(text, delimiter);
+    let mut has_failed = false;
     std::iter::from_fn(move || {
-        if records.unclosed_quote_line().is_some() {
+        if has_failed || records.unclosed_quote_line().is_some() {
             return None;
         }
         let mut cells = StringRecord::new();
-        let line = records.read(&mut cells).or(records.unclosed_quote_line())?;
+        let line = match records.read(&mut cells) {
+            Ok(line) => line.or(records.unclosed_quote_line())?,
+            Err(error) => {
+                has_failed = true;
+                return Some(Err(super::list_error(error)));
+            }
+        };
         let row = Row { line, cells };
         Some(match records.unclosed_quote_line() {
             Some(_) => Err(row.damaged("a quotation mark is never closed; the file is truncated or damaged")),
@@ -92,9 +99,17 @@ pub(crate) fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Result<Row
     })
 }
 
+/// Tries a delimiter on up to `count` rows. An unreadable row only ends them, because the delimiter may be wrong.
+pub(crate) fn first_rows(text: &str, delimiter: u8, count: usize) -> Result<Vec<Row>, ListError> {
+    rows(text, delimiter)
+        .take(count)
+        .filter(|row| matches!(row, Ok(_) | Err(ListError::Stopped(_))))
+        .collect()
+}
+
 /// A CSV file with a header.
 pub(crate) struct Table<'a> {
-    text: &'a str,
+    pub text: &'a str,
     delimiter: u8,
     pub titles: Vec<Row>,
     pub header: Row,
@@ -102,32 +117,36 @@ pub(crate) struct Table<'a> {
 
 impl<'a> Table<'a> {
     /// Finds the delimiter and the first row for which `is_header` holds.
-    pub fn find(text: &'a str, is_header: impl Fn(&Row) -> bool) -> Option<Self> {
-        let with_delimiter = |delimiter| {
-            let mut titles: Vec<Row> = rows(text, delimiter)
-                .take(TITLE_ROWS_MAX + 1)
-                .map_while(Result::ok)
-                .collect();
+    pub fn find(text: &'a str, is_header: impl Fn(&Row) -> bool) -> Result<Option<Self>, ListError> {
+        let mut tables = Vec::new();
+        for delimiter in DELIMITERS {
+            let mut titles = first_rows(text, delimiter, TITLE_ROWS_MAX + 1)?;
             // Below the first row, a single cell is more likely a value than a header.
-            let position = (0..titles.len())
-                .find(|&at| is_header(&titles[at]) && (at == 0 || titles[at].width() > 1))?;
-            titles.truncate(position + 1);
-            Some(Self {
-                text,
-                delimiter,
-                header: titles.pop()?,
-                titles,
-            })
-        };
-        let tables = DELIMITERS.into_iter().filter_map(with_delimiter);
-        tables.min_by_key(|table| (table.titles.len(), usize::MAX - table.header.width()))
+            let position =
+                (0..titles.len()).find(|&at| is_header(&titles[at]) && (at == 0 || titles[at].width() > 1));
+            if let Some(position) = position {
+                let mut header = titles.remove(position);
+                // Every row is compared with the header.
+                header.cells.trim();
+                titles.truncate(position);
+                tables.push(Self {
+                    text,
+                    delimiter,
+                    titles,
+                    header,
+                });
+            }
+        }
+        Ok(tables
+            .into_iter()
+            .min_by_key(|table| (table.titles.len(), usize::MAX - table.header.width())))
     }
 
     /// The rows below the header, without repetitions of the header.
     pub fn rows(&self) -> impl Iterator<Item = Result<Row, ListError>> {
         let is_header = |row: &Row| row.width() > 1 && row.cells().eq(self.header.cells());
-        let below = rows(self.text, self.delimiter).skip(self.titles.len() + 1);
-        below.filter(move |row| !row.as_ref().is_ok_and(is_header))
+        let is_skipped = move |row: &Row| row.line <= self.header.line || is_header(row);
+        rows(self.text, self.delimiter).filter(move |row| !row.as_ref().is_ok_and(is_skipped))
     }
 
     /// The name in a row of a file that a person wrote. Such a row may lack its last cells, and in a table of

@@ -1,6 +1,7 @@
 //! Reads an XML document one record at a time. Document type declarations are refused, so no entity is expanded.
 
 use crate::error::{ListError, quoted};
+use quick_xml::errors::{Error, SyntaxError};
 use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
@@ -11,6 +12,10 @@ const DEPTH_MAX: usize = 32;
 const ATTRIBUTES_MAX: usize = 64;
 /// How many elements may be held in memory: one record, and whatever the document has outside its records.
 const ELEMENTS_MAX: usize = 100_000;
+/// How much memory the names, attributes and texts of those elements may take.
+const HELD_BYTES_MAX: usize = 32 << 20;
+/// The longest tag, comment or text.
+const TOKEN_BYTES_MAX: usize = 4 << 20;
 /// How many distinct fields are tracked for the report of unread ones.
 const FIELDS_MAX: usize = 1_000;
 
@@ -74,9 +79,17 @@ impl Element {
     }
 }
 
+#[derive(Clone, Copy, Default)]
+struct Held {
+    elements: usize,
+    bytes: usize,
+}
+
 /// A document whose root element has been opened.
 pub(crate) struct Document<'a> {
-    text: &'a str,
+    pub text: &'a str,
+    /// The text that has not been read. The reader sees only its start, because it copies names of any length.
+    rest: &'a [u8],
     reader: Reader<&'a [u8]>,
     pub root: Element,
     /// The fields of records that have values, as `parent/name`, and whether any value was read.
@@ -89,6 +102,7 @@ impl<'a> Document<'a> {
         reader.config_mut().expand_empty_elements = true;
         let mut document = Self {
             text,
+            rest: text.as_bytes(),
             reader,
             root: Element::default(),
             fields: BTreeMap::new(),
@@ -112,19 +126,26 @@ impl<'a> Document<'a> {
         mut visit: impl FnMut(&Element) -> Result<(), ListError>,
     ) -> Result<Element, ListError> {
         let mut current = std::mem::take(&mut self.root);
-        // Each open ancestor, with the number of elements that were held when its open child started.
-        let mut ancestors: Vec<(Element, usize)> = Vec::new();
-        let mut held = 0;
+        // Each open ancestor, with what was held when its open child started.
+        let mut ancestors: Vec<(Element, Held)> = Vec::new();
+        let mut held = Held::default();
         loop {
+            if held.bytes > HELD_BYTES_MAX {
+                return Err(self.too_large("a record", HELD_BYTES_MAX));
+            }
+            if current.text.text.len() > TOKEN_BYTES_MAX {
+                return Err(self.too_large("a text", TOKEN_BYTES_MAX));
+            }
             match self.next_event()? {
-                Event::Start(_) if ancestors.len() == DEPTH_MAX || held == ELEMENTS_MAX => {
+                Event::Start(_) if ancestors.len() == DEPTH_MAX || held.elements == ELEMENTS_MAX => {
                     return Err(self.locate(ListError::TooLarge(format!(
                         "the XML has more than {DEPTH_MAX} levels, or a record of more than {ELEMENTS_MAX} elements"
                     ))));
                 }
                 Event::Start(start) => {
                     ancestors.push((std::mem::replace(&mut current, self.element(&start)?), held));
-                    held += 1;
+                    held.elements += 1;
+                    held.bytes += start.len() + current.attributes.capacity() * size_of::<(String, Value)>();
                 }
                 Event::End(_) => {
                     let Some((parent, held_before)) = ancestors.pop() else {
@@ -136,9 +157,12 @@ impl<'a> Document<'a> {
                         closed.note_fields(&mut self.fields);
                         held = held_before;
                     } else {
+                        held.bytes += closed.text.text.len();
                         current.children.push(closed);
                     }
                 }
+                // The indentation between records would add up.
+                Event::Text(text) if current.text.text.is_empty() && text.trim().is_empty() => {}
                 Event::Text(text) => current.text.text.push_str(&text),
                 Event::CData(text) => current.text.text.push_str(&text),
                 Event::GeneralRef(reference) => {
@@ -179,7 +203,18 @@ impl<'a> Document<'a> {
     }
 
     fn next_event(&mut self) -> Result<Event<'a>, ListError> {
-        match self.reader.read_event() {
+        budget::checkpoint()?;
+        let window = &self.rest[..self.rest.len().min(TOKEN_BYTES_MAX)];
+        *self.reader.get_mut() = window;
+        let event = self.reader.read_event();
+        self.rest = &self.rest[window.len() - self.reader.get_ref().len()..];
+        // The reader leaves a tag that it cannot finish unconsumed.
+        let has_run_out = self.reader.get_ref().is_empty()
+            || matches!(event, Err(Error::Syntax(cause)) if cause != SyntaxError::InvalidBangMarkup);
+        match event {
+            _ if has_run_out && window.len() == TOKEN_BYTES_MAX => {
+                Err(self.too_large("a tag, comment or text", TOKEN_BYTES_MAX))
+            }
             Ok(Event::DocType(_)) => Err(ListError::UnknownFormat(
                 "the file has a DOCTYPE, which no sanctions list has; check that it is not a web page".into(),
             )),
@@ -221,6 +256,13 @@ impl<'a> Document<'a> {
             .take(200)
             .collect();
         self.damaged(&format!("the XML is truncated or malformed: {cause}"))
+    }
+
+    fn too_large(&self, what: &str, bytes_max: usize) -> ListError {
+        self.locate(ListError::TooLarge(format!(
+            "{what} is larger than {} MiB",
+            bytes_max >> 20
+        )))
     }
 
     fn damaged(&self, message: &str) -> ListError {

@@ -85,7 +85,7 @@ pub(super) fn indexed_names(lists: &[Arc<List>]) -> Vec<IndexedName> {
 }
 
 /// The forms in which a listed name is indexed: whole, without a final remark in parentheses, and each side of a slash.
-fn forms(text: &str, kind: EntryKind) -> Vec<Name> {
+pub(super) fn forms(text: &str, kind: EntryKind) -> Vec<Name> {
     let mut texts = vec![text.to_owned()];
     if let Some((before, _)) = text.strip_suffix(')').and_then(|text| text.split_once('(')) {
         texts.push(before.to_owned());

@@ -16,6 +16,7 @@ mod boundary;
 mod ceiling;
 mod chance;
 mod explanation;
+mod footprint;
 mod index;
 mod key_table;
 mod layout;

@@ -15,7 +15,7 @@ use foldhash::HashMap;
 
 /// The most tokens that are joined in a query, and in a listed name.
 pub(super) const QUERY_PARTS_MAX: usize = 4;
-const LISTED_PARTS_MAX: usize = 3;
+pub(super) const LISTED_PARTS_MAX: usize = 3;
 /// The distance beyond which being a known variant is the better explanation for two spellings.
 const EQUIVALENT_DISTANCE: Distance = 50;
 /// The fewest letters of a listed word inside a longer one, and of the text that is attached to it.

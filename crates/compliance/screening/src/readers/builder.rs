@@ -2,11 +2,69 @@
 
 use crate::error::{ListError, quoted};
 use crate::list::{Details, Entry, EntryKind, List, ListedName, Source};
-use crate::{LIST_NAMES_MAX, NAME_BYTES_MAX, identifier};
+use crate::{LIST_NAMES_MAX, NAME_BYTES_MAX, READING_BYTES_MAX, identifier};
+use std::cell::Cell;
 use std::collections::HashMap;
+use std::hash::BuildHasher;
+use std::rc::Rc;
 
 /// How many names, and how many values of each other kind, one entry may have.
 const VALUES_PER_ENTRY_MAX: usize = 2_000;
+/// The memory of an entry and of a value apart from their text, with the spare capacity of their containers.
+const ENTRY_BYTES: usize = 768;
+const VALUE_BYTES: usize = 96;
+/// So many values of one kind are searched without an index.
+const SCANNED_VALUES_MAX: usize = 16;
+
+/// The size of a list so far, which all of its entries add to.
+struct Totals {
+    names: Cell<usize>,
+    bytes: Cell<usize>,
+}
+
+impl Totals {
+    fn add(&self, names: usize, bytes: usize) -> Result<(), ListError> {
+        self.names.update(|it| it + names);
+        self.bytes.update(|it| it + bytes);
+        if self.names.get() > LIST_NAMES_MAX {
+            return Err(too_many_names());
+        }
+        if self.bytes.get() > READING_BYTES_MAX {
+            return Err(ListError::TooLarge(format!(
+                "reading the list takes more than {} MiB of memory; split it",
+                READING_BYTES_MAX >> 20
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// The positions of an entry's later values, by a hash of their kind and text.
+#[derive(Default)]
+struct ValueIndex(foldhash::HashMap<u64, usize>);
+
+impl ValueIndex {
+    /// Finds a value. If it is new, the caller must append it to `values`.
+    fn find<T>(
+        &mut self,
+        kind: &str,
+        text: &str,
+        values: &[T],
+        text_of: impl Fn(&T) -> &str,
+    ) -> Option<usize> {
+        let is_equal = |value: &T| text_of(value) == text;
+        let scanned = values.iter().take(SCANNED_VALUES_MAX).position(is_equal);
+        if scanned.is_some() || values.len() < SCANNED_VALUES_MAX {
+            return scanned;
+        }
+        let hash = self.0.hasher().hash_one((kind, text));
+        let position = *self.0.entry(hash).or_insert(values.len());
+        match is_equal(values.get(position)?) {
+            true => Some(position),
+            false => values.iter().position(is_equal),
+        }
+    }
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum NameType {
@@ -23,7 +81,9 @@ impl NameType {
 
 pub(super) struct EntryBuilder {
     entry: Entry,
-    has_primary_name: bool,
+    primary_position: Option<usize>,
+    index: ValueIndex,
+    totals: Rc<Totals>,
 }
 
 impl EntryBuilder {
@@ -35,48 +95,54 @@ impl EntryBuilder {
         }
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let names = &mut self.entry.names;
-        let position = names
-            .iter()
-            .position(|name| name.text == text)
-            .unwrap_or_else(|| {
-                names.push(ListedName { text, is_weak: true });
-                names.len() - 1
-            });
+        let known = self.index.find("name", &text, names, |name| &name.text);
+        let position = known.unwrap_or(names.len());
+        if known.is_none() {
+            self.totals.add(1, VALUE_BYTES + text.len())?;
+            names.push(ListedName { text, is_weak: true });
+        }
         names[position].is_weak &= name_type == NameType::WeakAlias;
-        if name_type == NameType::Primary && !self.has_primary_name {
-            names[..=position].rotate_right(1);
-            self.has_primary_name = true;
+        if name_type == NameType::Primary {
+            self.primary_position.get_or_insert(position);
         }
         Ok(())
     }
 
     pub fn program(&mut self, program: &str) -> Result<(), ListError> {
-        self.add(program, |entry| &mut entry.programs)
+        self.add("program", program, |entry| &mut entry.programs)
     }
 
     pub fn born(&mut self, date: &str) -> Result<(), ListError> {
-        self.add(date, |entry| &mut entry.details.dates_of_birth)
+        self.add("born", date, |entry| &mut entry.details.dates_of_birth)
     }
 
     pub fn country(&mut self, country: &str) -> Result<(), ListError> {
         if country.eq_ignore_ascii_case("unknown") {
             return Ok(());
         }
-        self.add(country, |entry| &mut entry.details.countries)
+        self.add("country", country, |entry| &mut entry.details.countries)
     }
 
     /// Adds the value if it can be a BIC or an account number.
     pub fn identifier(&mut self, value: &str) -> Result<(), ListError> {
-        self.add(&identifier::parse(value).unwrap_or_default(), |entry| {
-            &mut entry.details.identifiers
-        })
+        self.add(
+            "identifier",
+            &identifier::parse(value).unwrap_or_default(),
+            |entry| &mut entry.details.identifiers,
+        )
     }
 
     /// Adds the number of a document whose type is a BIC or an account.
     pub fn document(&mut self, label: &str, number: &str) -> Result<(), ListError> {
-        // An ordinary word of eight letters, or the label `SWIFT/BIC` itself, is no BIC.
-        let is_code = identifier::has_digit(number) || !number.contains(char::is_lowercase);
-        if is_code && identifier::is_label(label) && number != label {
+        if identifier::is_label(label) && number != label {
+            self.document_number(number)?;
+        }
+        Ok(())
+    }
+
+    pub fn document_number(&mut self, number: &str) -> Result<(), ListError> {
+        // An ordinary word of eight letters is no BIC.
+        if identifier::has_digit(number) || !number.contains(char::is_lowercase) {
             self.identifier(number)?;
         }
         Ok(())
@@ -89,17 +155,24 @@ impl EntryBuilder {
             .try_for_each(|it| self.identifier(it))
     }
 
-    fn add(&mut self, value: &str, field: fn(&mut Entry) -> &mut Vec<String>) -> Result<(), ListError> {
+    fn add(
+        &mut self,
+        kind: &str,
+        value: &str,
+        field: fn(&mut Entry) -> &mut Vec<String>,
+    ) -> Result<(), ListError> {
         let count = field(&mut self.entry).len();
         self.check_limits(value, count)?;
         let values = field(&mut self.entry);
-        if !value.is_empty() && !values.iter().any(|known| known == value) {
+        if !value.is_empty() && self.index.find(kind, value, values, String::as_str).is_none() {
+            self.totals.add(0, VALUE_BYTES + value.len())?;
             values.push(value.to_owned());
         }
         Ok(())
     }
 
     fn check_limits(&self, value: &str, count: usize) -> Result<(), ListError> {
+        budget::checkpoint()?;
         if value.len() <= NAME_BYTES_MAX && count < VALUES_PER_ENTRY_MAX {
             return Ok(());
         }
@@ -110,13 +183,30 @@ impl EntryBuilder {
     }
 }
 
-#[derive(Default)]
 pub(super) struct ListBuilder {
+    totals: Rc<Totals>,
     entries: Vec<EntryBuilder>,
     positions: HashMap<String, usize>,
 }
 
 impl ListBuilder {
+    /// `text_bytes` is the size of the decoded files.
+    pub fn new(text_bytes: usize) -> Self {
+        Self {
+            totals: Rc::new(Totals {
+                names: Cell::new(0),
+                bytes: Cell::new(text_bytes),
+            }),
+            entries: Vec::new(),
+            positions: HashMap::new(),
+        }
+    }
+
+    /// Counts a record that is about to be stored.
+    pub fn count_record(&self, text_bytes: usize) -> Result<(), ListError> {
+        self.totals.add(0, ENTRY_BYTES + text_bytes)
+    }
+
     /// The entry with this reference, which is created if it is new.
     pub fn entry(&mut self, reference: &str, kind: EntryKind) -> Result<&mut EntryBuilder, ListError> {
         if reference.is_empty() {
@@ -135,6 +225,7 @@ impl ListBuilder {
             .entry(reference.to_owned())
             .or_insert(self.entries.len());
         if position == self.entries.len() {
+            self.count_record(2 * reference.len())?;
             let entry = Entry {
                 reference: reference.to_owned(),
                 kind,
@@ -144,7 +235,9 @@ impl ListBuilder {
             };
             self.entries.push(EntryBuilder {
                 entry,
-                has_primary_name: false,
+                primary_position: None,
+                index: ValueIndex::default(),
+                totals: self.totals.clone(),
             });
         }
         Ok(&mut self.entries[position])
@@ -157,7 +250,14 @@ impl ListBuilder {
     }
 
     pub fn finish(self, source: Source, published: Option<String>) -> Result<List, ListError> {
-        let entries: Vec<Entry> = self.entries.into_iter().map(|builder| builder.entry).collect();
+        let with_primary_name_first = |mut builder: EntryBuilder| {
+            if let Some(position) = builder.primary_position {
+                builder.entry.names[..=position].rotate_right(1);
+            }
+            builder.entry
+        };
+        let mut entries: Vec<Entry> = self.entries.into_iter().map(with_primary_name_first).collect();
+        entries.shrink_to_fit();
         if entries.is_empty() {
             return Err(ListError::Empty("the list has no entries".into()));
         }
@@ -169,9 +269,6 @@ impl ListBuilder {
                 "the entry {} has no name",
                 quoted(&entry.reference)
             )));
-        }
-        if entries.iter().map(|entry| entry.names.len()).sum::<usize>() > LIST_NAMES_MAX {
-            return Err(too_many_names());
         }
         Ok(List {
             source,

@@ -26,7 +26,6 @@ enum Column {
     Countries,
     Programs,
     Remarks,
-    Unread,
 }
 
 const NAME: &[&str] = &["name", "fullname"];
@@ -50,9 +49,9 @@ pub(super) fn is_header(row: &Row) -> bool {
     row.column(NAME).or(row.column(FAMILY)).is_some()
 }
 
-/// The meaning of each column.
 struct Layout {
-    columns: Vec<Column>,
+    /// The positions of the columns of each meaning, in ascending order.
+    positions: [Vec<usize>; Column::Remarks as usize + 1],
     source: Source,
 }
 
@@ -62,12 +61,12 @@ impl Layout {
             let heading = normalize(cell);
             let stem = heading.trim_end_matches(|it: char| it.is_ascii_digit());
             let known = HEADINGS.iter().find(|(_, headings)| headings.contains(&stem));
-            known.map_or(Column::Unread, |(column, _)| *column)
+            known.map(|(column, _)| *column)
         };
-        let mut columns: Vec<Column> = header.cells().map(meaning).collect();
+        let mut columns: Vec<Option<Column>> = header.cells().map(meaning).collect();
         let mut assign = |headings: &[&str], column| {
             if let Some(position) = header.column(headings) {
-                columns[position] = column;
+                columns[position] = Some(column);
             }
         };
         assign(NAME, Column::Name);
@@ -86,14 +85,24 @@ impl Layout {
             assign(&["kind"], Column::Kind);
             Source::Custom
         };
-        Self { columns, source }
+        let mut layout = Self {
+            positions: Default::default(),
+            source,
+        };
+        for (position, column) in columns.into_iter().enumerate() {
+            if let Some(column) = column {
+                layout.positions[column as usize].push(position);
+            }
+        }
+        layout
     }
 
     fn cells<'a>(&'a self, row: &'a Row, column: Column) -> impl Iterator<Item = &'a str> {
-        let cells = row.cells().zip(&self.columns);
-        cells
-            .filter(move |(cell, it)| **it == column && !cell.is_empty())
-            .map(|(cell, _)| cell)
+        self.positions[column as usize]
+            .iter()
+            .take_while(|at| **at < row.width())
+            .map(|at| row.cell(*at))
+            .filter(|cell| !cell.is_empty())
     }
 
     fn values<'a>(&'a self, row: &'a Row, column: Column) -> impl Iterator<Item = &'a str> {
@@ -154,10 +163,11 @@ impl Layout {
             entry.name(marked.as_ref().unwrap_or(text), name_type)?;
         }
         if self.source == Source::UsCsl {
-            for text in [name.as_str()].into_iter().chain(
-                self.values(row, Column::Aliases)
-                    .filter(|it| !self.is_nickname(row, it)),
-            ) {
+            let is_nickname = self.nickname_test(row);
+            for text in [name.as_str()]
+                .into_iter()
+                .chain(self.values(row, Column::Aliases).filter(|it| !is_nickname(it)))
+            {
                 us_names::add_aliases(entry, text)?;
             }
         }
@@ -165,20 +175,20 @@ impl Layout {
     }
 
     /// The US list does not mark weak aliases, as most of a person's one-word aliases are in OFAC's own files.
-    fn is_nickname(&self, row: &Row, alias: &str) -> bool {
-        self.source == Source::UsCsl
-            && alias.bytes().all(|it| it.is_ascii_alphabetic())
+    fn nickname_test(&self, row: &Row) -> impl Fn(&str) -> bool {
+        let applies = self.source == Source::UsCsl
             && self
                 .cells(row, Column::Kind)
-                .any(|it| it.eq_ignore_ascii_case("individual"))
+                .any(|it| it.eq_ignore_ascii_case("individual"));
+        move |alias| applies && alias.bytes().all(|it| it.is_ascii_alphabetic())
     }
 
     fn add_values(&self, entry: &mut EntryBuilder, row: &Row) -> Result<(), ListError> {
+        let is_nickname = self.nickname_test(row);
         let values = |column| self.values(row, column);
         self.cells(row, Column::Remarks)
             .try_for_each(|it| entry.remark(it))?;
-        values(Column::Aliases)
-            .try_for_each(|it| entry.name(it, NameType::alias(self.is_nickname(row, it))))?;
+        values(Column::Aliases).try_for_each(|it| entry.name(it, NameType::alias(is_nickname(it))))?;
         values(Column::Programs).try_for_each(|it| entry.program(it))?;
         values(Column::Born).try_for_each(|it| entry.born(it))?;
         values(Column::Countries).try_for_each(|it| entry.country(it))?;
@@ -188,7 +198,8 @@ impl Layout {
             if let Some(label) = document.split(',').find(|part| identifier::is_label(part)) {
                 document
                     .split(',')
-                    .try_for_each(|part| entry.document(label, part))?;
+                    .filter(|part| *part != label)
+                    .try_for_each(|part| entry.document_number(part))?;
             }
         }
         Ok(())
@@ -209,10 +220,9 @@ fn family_first(name: &str, family: &str) -> Option<String> {
 pub(super) fn read_csv(table: &Table<'_>, warnings: &mut Vec<String>) -> Result<List, ListError> {
     let (header, layout) = (&table.header, Layout::new(&table.header));
     let name_column = header.column(NAME);
-    let (mut list, mut ambiguous_line) = (ListBuilder::default(), None);
-    let mut unread =
-        UnreadColumns::all_except((0..header.width()).filter(|&at| layout.columns[at] != Column::Unread));
-    let mut invalid = Vec::new();
+    let (mut list, mut ambiguous_line) = (ListBuilder::new(table.text.len()), None);
+    let mut unread = UnreadColumns::all_except(header, layout.positions.concat());
+    let (mut invalid_count, mut invalid_line) = (0, None);
     for row in table.rows() {
         let row = row?;
         if row.used_width() > header.width() && name_column.is_none() {
@@ -235,12 +245,13 @@ pub(super) fn read_csv(table: &Table<'_>, warnings: &mut Vec<String>) -> Result<
             .add_row(&mut list, &row, &name.unwrap_or_default())
             .map_err(|error| row.locate(error))?;
         unread.note(&row);
-        invalid.extend(
-            layout
-                .identifiers(&row)
-                .filter(|it| identifier::parse(it).is_none())
-                .map(|_| row.line),
-        );
+        for _ in layout
+            .identifiers(&row)
+            .filter(|it| identifier::parse(it).is_none())
+        {
+            invalid_count += 1;
+            invalid_line.get_or_insert(row.line);
+        }
         if layout.source.is_own()
             && layout
                 .values(&row, Column::Aliases)
@@ -253,10 +264,9 @@ pub(super) fn read_csv(table: &Table<'_>, warnings: &mut Vec<String>) -> Result<
     warnings.extend(ambiguous_line.map(|line| {
         format!("line {line}: an alias with a comma is read as one name; separate several aliases with `;`")
     }));
-    warnings.extend(invalid.first().map(|line| {
+    warnings.extend(invalid_line.map(|line| {
         format!(
-            "line {line}: a value that is not a BIC or an account number is ignored ({} in all)",
-            invalid.len()
+            "line {line}: a value that is not a BIC or an account number is ignored ({invalid_count} in all)"
         )
     }));
     list.finish(layout.source, None)

@@ -9,7 +9,7 @@ use crate::input::xml::Document;
 use crate::list::{List, Source};
 
 pub(super) fn read_xml(document: &mut Document<'_>) -> Result<List, ListError> {
-    let mut list = ListBuilder::default();
+    let mut list = ListBuilder::new(document.text.len());
     let root = document.read(&["sanctionEntity"], |record| {
         let subject = record.children("subjectType").next();
         let kind = parse_kind(subject.map_or("", |subject| subject.attribute("code")))?;
@@ -97,13 +97,14 @@ pub(super) fn read_csv(table: &Table<'_>, warnings: &mut Vec<String>) -> Result<
         "identificationremark",
     ]
     .map(&mut column);
-    let mut list = ListBuilder::default();
-    let mut unread = UnreadColumns::all_except(read);
+    let mut list = ListBuilder::new(table.text.len());
+    let mut unread = UnreadColumns::all_except(&table.header, read);
     let mut published = None;
+    let width = table.header.used_width();
     for row in table.rows() {
         let row = row?;
         unread.note(&row);
-        row.require_width(table.header.used_width())?;
+        row.require_width(width)?;
         published = published.or_else(|| parse_date(row.cell(date), DateOrder::DayFirst));
         let mut add = || {
             let entry = list.entry(

@@ -12,7 +12,7 @@ mod us_names;
 
 use crate::error::{ListError, quoted};
 use crate::input::read_text;
-use crate::input::table::Table;
+use crate::input::table::{DELIMITERS, TITLE_ROWS_MAX, Table, rows};
 use crate::input::xml::Document;
 use crate::list::List;
 
@@ -42,8 +42,8 @@ pub fn read_list_with_warnings(files: &[&[u8]]) -> Result<(List, Vec<String>), L
             1 => error,
             count => error.at(format_args!("file {} of {count}", position + 1)),
         };
-        let text = read_text(bytes).map_err(locate)?;
-        if ofac_files.add(&text).map_err(locate)? {
+        let mut text = read_text(bytes).map_err(locate)?;
+        if !is_xml(&text) && ofac_files.add(&mut text).map_err(locate)? {
             continue;
         }
         let list = read_single_file(&text, &mut warnings).map_err(locate)?;
@@ -55,25 +55,36 @@ pub fn read_list_with_warnings(files: &[&[u8]]) -> Result<(List, Vec<String>), L
             list.source
         ))));
     }
-    warnings.extend(ofac_files.warning());
-    Ok((ofac_files.finish()?, warnings))
+    Ok((ofac_files.finish(&mut warnings)?, warnings))
+}
+
+fn is_xml(text: &str) -> bool {
+    text.trim_start().starts_with('<')
 }
 
 fn read_single_file(text: &str, warnings: &mut Vec<String>) -> Result<List, ListError> {
-    if text.trim_start().starts_with('<') {
+    if is_xml(text) {
         let mut document = Document::open(text)?;
         let list = read_xml(&mut document)?;
         warnings.extend(unread::warning("fields", document.unread_fields().into_iter()));
         return Ok(list);
     }
-    if let Some(table) = Table::find(text, uk::is_header) {
+    if let Some(table) = Table::find(text, uk::is_header)? {
         return uk::read_csv(&table, text.ends_with('\n'), warnings);
     }
-    if let Some(table) = Table::find(text, eu::is_header) {
+    if let Some(table) = Table::find(text, eu::is_header)? {
         return eu::read_csv(&table, warnings);
     }
-    if let Some(table) = Table::find(text, custom::is_header) {
+    if let Some(table) = Table::find(text, custom::is_header)? {
         return custom::read_csv(&table, warnings);
+    }
+    for row in DELIMITERS
+        .into_iter()
+        .flat_map(|it| rows(text, it).take(TITLE_ROWS_MAX + 1))
+    {
+        if let Err(error @ (ListError::TooLarge(_) | ListError::Stopped(_))) = row {
+            return Err(error);
+        }
     }
     Err(ListError::UnknownFormat(format!(
         "the file starts with {}, and is not an OFAC, UN, EU or UK list; your own list needs a CSV header with the \

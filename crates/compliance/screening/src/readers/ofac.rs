@@ -4,10 +4,10 @@ use super::builder::{ListBuilder, NameType, parse_kind};
 use super::date::{DateOrder, parse_date};
 use super::unread;
 use crate::error::{ListError, quoted};
-use crate::input::table::{DELIMITERS, Row, rows};
+use crate::input::table::{DELIMITERS, Row, first_rows, rows};
 use crate::input::xml::{Document, Element};
 use crate::list::{EntryKind, List, Source};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The value of an empty cell.
 const NULL: &str = "-0-";
@@ -27,7 +27,7 @@ const NON_SDN_PROGRAMS: &[&str] = &[
 
 pub(super) fn read_xml(document: &mut Document<'_>) -> Result<List, ListError> {
     let full_name = |name: &Element| format!("{} {}", name.text_of("firstName"), name.text_of("lastName"));
-    let mut list = ListBuilder::default();
+    let mut list = ListBuilder::new(document.text.len());
     let mut count = 0;
     let root = document.read(&["sdnEntry"], |record| {
         count += 1;
@@ -141,17 +141,26 @@ impl Part {
     }
 }
 
+struct CsvFile {
+    text: String,
+    delimiter: u8,
+    /// The unread columns that have values.
+    ignored: BTreeSet<(usize, &'static str)>,
+}
+
 /// The CSV files of one edition.
 #[derive(Default)]
-pub(super) struct CsvFiles(BTreeMap<Part, Vec<Row>>);
+pub(super) struct CsvFiles(BTreeMap<Part, CsvFile>);
 
 impl CsvFiles {
-    /// Adds a file, or returns `false` if it is not one of OFAC's CSV files.
-    pub fn add(&mut self, text: &str) -> Result<bool, ListError> {
-        let first_rows =
-            DELIMITERS.map(|delimiter| (delimiter, rows(text, delimiter).next().and_then(Result::ok)));
+    /// Takes a file's text, or returns `false` if it is not one of OFAC's CSV files.
+    pub fn add(&mut self, text: &mut String) -> Result<bool, ListError> {
+        let mut candidates = Vec::new();
+        for delimiter in DELIMITERS {
+            candidates.push((delimiter, first_rows(text, delimiter, 1)?.pop()));
+        }
         let detected = Part::ALL.into_iter().find_map(|part| {
-            let found = first_rows
+            let found = candidates
                 .iter()
                 .find(|(_, row)| row.as_ref().is_some_and(|row| part.starts_with(row)));
             found.map(|(delimiter, _)| (part, *delimiter))
@@ -159,8 +168,9 @@ impl CsvFiles {
         let Some((part, delimiter)) = detected else {
             return Ok(false);
         };
-        let rows = read_rows(text, delimiter, part).map_err(|error| error.at(part.file_name()))?;
-        match self.0.insert(part, rows) {
+        let file =
+            check_file(std::mem::take(text), delimiter, part).map_err(|error| error.at(part.file_name()))?;
+        match self.0.insert(part, file) {
             None => Ok(true),
             Some(_) => Err(ListError::FileSet(format!(
                 "two files have the layout of OFAC's {}",
@@ -169,19 +179,26 @@ impl CsvFiles {
         }
     }
 
-    pub fn warning(&self) -> Option<String> {
-        let mut names = Vec::new();
-        for (part, rows) in &self.0 {
-            let with_values = part
-                .unread_columns()
-                .iter()
-                .filter(|(at, _)| rows.iter().any(|row| !value(row, *at).is_empty()));
-            names.extend(with_values.map(|(_, name)| quoted(name)));
+    fn visit_rows(
+        &self,
+        part: Part,
+        mut visit: impl FnMut(&Row) -> Result<(), ListError>,
+    ) -> Result<(), ListError> {
+        for row in self
+            .0
+            .get(&part)
+            .into_iter()
+            .flat_map(|file| rows(&file.text, file.delimiter))
+        {
+            let row = row?;
+            if row.cell(0) != END_MARKER {
+                visit(&row).map_err(|error| row.locate(error).at(part.file_name()))?;
+            }
         }
-        unread::warning("columns", names.into_iter())
+        Ok(())
     }
 
-    pub fn finish(self) -> Result<List, ListError> {
+    pub fn finish(self, warnings: &mut Vec<String>) -> Result<List, ListError> {
         if !self.0.contains_key(&Part::Entries) {
             let given: Vec<_> = self.0.keys().map(|part| part.file_name()).collect();
             return Err(ListError::FileSet(format!(
@@ -190,38 +207,54 @@ impl CsvFiles {
                 given.join(" and ")
             )));
         }
-        let rows = |part| self.0.get(&part).into_iter().flatten();
-        let comments: HashMap<_, _> = rows(Part::Comments)
-            .map(|row| (row.cell(0), row.raw_cell(1)))
-            .collect();
-        let mut list = ListBuilder::default();
-        for row in rows(Part::Entries) {
-            let comment = comments.get(row.cell(0)).copied().unwrap_or_default();
-            add_entry(&mut list, row, comment)
-                .map_err(|error| row.locate(error).at(Part::Entries.file_name()))?;
-        }
-        for row in rows(Part::Aliases) {
+        let ignored: Vec<_> = self.0.values().flat_map(|file| &file.ignored).collect();
+        warnings.extend(unread::warning(
+            "columns",
+            ignored.iter().map(|(_, name)| quoted(name)),
+        ));
+        let mut list = ListBuilder::new(self.0.values().map(|file| file.text.len()).sum());
+        let mut comments = HashMap::new();
+        self.visit_rows(Part::Comments, |row| {
+            list.count_record(row.cell(0).len() + row.raw_cell(1).len())?;
+            comments.insert(row.cell(0).to_owned(), row.raw_cell(1).to_owned());
+            Ok(())
+        })?;
+        self.visit_rows(Part::Entries, |row| {
+            add_entry(&mut list, row, &comments.remove(row.cell(0)).unwrap_or_default())
+        })?;
+        self.visit_rows(Part::Aliases, |row| {
             let Some(entry) = list.existing(row.cell(0)) else {
                 return Err(ListError::FileSet(format!(
-                    "alt.csv names the entry {}, which sdn.csv lacks; use the files of one edition",
+                    "sdn.csv lacks the entry {}; use the files of one edition",
                     quoted(row.cell(0))
                 )));
             };
-            entry.name(value(row, 3), NameType::Alias)?;
-        }
-        for row in rows(Part::Addresses) {
-            if let Some(entry) = list.existing(row.cell(0)) {
-                entry.country(value(row, 4))?;
-            }
-        }
+            entry.name(value(row, 3), NameType::Alias)
+        })?;
+        self.visit_rows(Part::Addresses, |row| {
+            list.existing(row.cell(0))
+                .map_or(Ok(()), |entry| entry.country(value(row, 4)))
+        })?;
         finish(list, None)
     }
 }
 
-fn read_rows(text: &str, delimiter: u8, part: Part) -> Result<Vec<Row>, ListError> {
-    let mut rows = rows(text, delimiter).collect::<Result<Vec<_>, _>>()?;
-    let has_end_marker = rows.pop_if(|row| row.cell(0) == END_MARKER).is_some();
-    for row in &rows {
+fn check_file(text: String, delimiter: u8, part: Part) -> Result<CsvFile, ListError> {
+    let (mut has_end_marker, mut ignored) = (false, BTreeSet::new());
+    for row in rows(&text, delimiter) {
+        let row = row?;
+        if has_end_marker {
+            return Err(row.damaged("the file continues after OFAC's end marker"));
+        }
+        has_end_marker = row.cell(0) == END_MARKER;
+        if has_end_marker {
+            continue;
+        }
+        ignored.extend(
+            part.unread_columns()
+                .iter()
+                .filter(|(at, _)| !value(&row, *at).is_empty()),
+        );
         row.require_width(part.width())?;
         if row.cell(0).parse::<u64>().is_err() {
             return Err(row.damaged("the row does not start with an entry number"));
@@ -234,7 +267,11 @@ fn read_rows(text: &str, delimiter: u8, part: Part) -> Result<Vec<Row>, ListErro
                 .into(),
         ));
     }
-    Ok(rows)
+    Ok(CsvFile {
+        text,
+        delimiter,
+        ignored,
+    })
 }
 
 fn value(row: &Row, column: usize) -> &str {

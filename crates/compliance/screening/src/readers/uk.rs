@@ -58,12 +58,13 @@ pub(super) fn read_csv(
             "the last row has no line break, so the file is probably truncated".into(),
         ));
     }
-    let mut list = ListBuilder::default();
-    let mut unread = UnreadColumns::all_except(read);
+    let mut list = ListBuilder::new(table.text.len());
+    let mut unread = UnreadColumns::all_except(header, read);
+    let width = header.used_width();
     for row in table.rows() {
         let row = row?;
         unread.note(&row);
-        row.require_width(header.used_width())?;
+        row.require_width(width)?;
         let mut add = || {
             let entry = list.entry(row.cell(reference), parse_kind(row.cell(kind))?)?;
             let name_type = parse_name_type(row.cell(name_type), row.cell(strength));
@@ -90,7 +91,7 @@ pub(super) fn read_csv(
 }
 
 pub(super) fn read_xml(document: &mut Document<'_>) -> Result<List, ListError> {
-    let mut list = ListBuilder::default();
+    let mut list = ListBuilder::new(document.text.len());
     let root = document.read(&["Designation"], |record| {
         let entry = list.entry(
             record.text_of("UniqueID"),

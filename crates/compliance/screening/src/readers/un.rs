@@ -7,7 +7,7 @@ use crate::input::xml::Document;
 use crate::list::{EntryKind, List, Source};
 
 pub(super) fn read_xml(document: &mut Document<'_>) -> Result<List, ListError> {
-    let mut list = ListBuilder::default();
+    let mut list = ListBuilder::new(document.text.len());
     let root = document.read(&["INDIVIDUAL", "ENTITY"], |record| {
         let (kind, alias_element) = match record.name.as_str() {
             "INDIVIDUAL" => (EntryKind::Individual, "INDIVIDUAL_ALIAS"),

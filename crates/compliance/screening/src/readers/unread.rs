@@ -2,7 +2,6 @@
 
 use crate::error::quoted;
 use crate::input::table::Row;
-use std::collections::BTreeSet;
 
 /// More than any publisher's format has.
 const REPORTED_MAX: usize = 200;
@@ -14,30 +13,35 @@ pub(super) fn warning(what: &str, names: impl ExactSizeIterator<Item = String>) 
     (count > 0).then(|| format!("the import ignores {count} of the {what}: {names}"))
 }
 
-pub(super) struct UnreadColumns {
-    read: BTreeSet<usize>,
-    with_values: BTreeSet<usize>,
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Usage {
+    Read,
+    Empty,
+    Ignored,
 }
 
+/// Covers only the header's columns. In a table of one column, further cells are parts of the name.
+pub(super) struct UnreadColumns(Vec<Usage>);
+
 impl UnreadColumns {
-    pub fn all_except(read: impl IntoIterator<Item = usize>) -> Self {
-        Self {
-            read: read.into_iter().collect(),
-            with_values: BTreeSet::new(),
-        }
+    pub fn all_except(header: &Row, read: impl IntoIterator<Item = usize>) -> Self {
+        let mut columns = vec![Usage::Empty; header.width()];
+        read.into_iter().for_each(|at| columns[at] = Usage::Read);
+        Self(columns)
     }
 
     pub fn note(&mut self, row: &Row) {
-        self.with_values
-            .extend((0..row.width()).filter(|at| !row.cell(*at).is_empty() && !self.read.contains(at)));
+        for (usage, cell) in self.0.iter_mut().zip(row.cells()) {
+            if *usage == Usage::Empty && !cell.is_empty() {
+                *usage = Usage::Ignored;
+            }
+        }
     }
 
     pub fn warning(&self, header: &Row) -> Option<String> {
-        // In a table of one column, further cells are parts of the name.
-        let headings: Vec<String> = self
-            .with_values
-            .range(..header.width())
-            .map(|&at| match header.cell(at) {
+        let headings: Vec<String> = (0..self.0.len())
+            .filter(|&at| self.0[at] == Usage::Ignored)
+            .map(|at| match header.cell(at) {
                 "" => format!("column {}", at + 1),
                 heading => quoted(heading),
             })

@@ -17,6 +17,8 @@ const CLAUSES: [&str; 9] = [
 ];
 /// A shorter acronym has too many other meanings to be a hit by default.
 const STRONG_ACRONYM_CHARS_MIN: usize = 4;
+/// How many parentheses of a name are searched for acronyms. Each is compared with all the text before it.
+const PARENTHESES_MAX: usize = 16;
 
 /// Adds as aliases the name without its clause and acronyms, and each acronym.
 pub(super) fn add_aliases(entry: &mut EntryBuilder, text: &str) -> Result<(), ListError> {
@@ -24,7 +26,9 @@ pub(super) fn add_aliases(entry: &mut EntryBuilder, text: &str) -> Result<(), Li
     let end = CLAUSES.iter().filter_map(|clause| lower.find(clause)).min();
     let mut rest = text[..end.unwrap_or(text.len())].trim_end_matches([' ', ';', ',']);
     let mut name = String::new();
-    while let Some((before, tail)) = rest.split_once('(')
+    let mut count = 0;
+    while count < PARENTHESES_MAX
+        && let Some((before, tail)) = rest.split_once('(')
         && let Some((inside, after)) = tail.split_once(')')
     {
         name.push_str(before);
@@ -34,6 +38,7 @@ pub(super) fn add_aliases(entry: &mut EntryBuilder, text: &str) -> Result<(), Li
             name.extend(["(", inside, ")"]);
         }
         rest = after;
+        count += 1;
     }
     entry.name(&(name + rest), NameType::Alias)
 }

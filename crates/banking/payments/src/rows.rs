@@ -148,9 +148,7 @@ pub(crate) fn for_each_chunk(
                 .map_err(|_| PaymentsError::Read(std::io::ErrorKind::BrokenPipe.into()))
         };
         let reader = scope.spawn(budget::inherit(move || {
-            let result = read_chunks(context, outline, file, &mut send);
-            budget::heap::publish();
-            result
+            read_chunks(context, outline, file, &mut send)
         }));
         chunks.into_iter().try_for_each(visit)?;
         reader

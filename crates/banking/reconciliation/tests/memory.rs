@@ -10,7 +10,6 @@ use reconciliation::{
 };
 use std::io::Cursor;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 /// A request that can take this much and borrow nothing.
 fn request(mebibytes: u64) -> Allowance {
@@ -19,7 +18,7 @@ fn request(mebibytes: u64) -> Allowance {
         ..Shares::new(16 << 20, 1)
     };
     let budget = Box::leak(Box::new(Budget::new(shares)));
-    Allowance::new(budget, Class::Other, Instant::now() + Duration::from_secs(86_400))
+    Allowance::new(budget, Class::Other, budget::Phase::Reading)
 }
 
 fn reference(number: i64) -> String {

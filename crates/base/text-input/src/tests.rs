@@ -110,8 +110,9 @@ fn a_stopped_request_is_not_the_end_of_the_file() {
     let expired = budget::Allowance::new(
         budget::Budget::of_process(),
         budget::Class::Other,
-        std::time::Instant::now(),
+        budget::Phase::Reading,
     );
+    expired.abandon();
     let stopped = Some(budget::Refusal::Cancelled.into());
     expired.in_scope(|| {
         assert_eq!(decompress(gzip(b"a").into(), MAX_BYTES).err(), stopped);

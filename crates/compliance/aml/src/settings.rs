@@ -300,12 +300,18 @@ impl Rules {
     /// Sizes the caps that are not stated by a node's memory. It is rounded, so that equal nodes agree.
     #[must_use]
     pub fn sized_for(mut self, memory_bytes: u64) -> Self {
-        let payments =
-            (memory_bytes.div_ceil(1 << 30) * PAYMENTS_PER_GIB).min((*CAPACITY_RANGE.end()).into()) as u32;
-        self.max_payments
-            .get_or_insert(payments.max(DEFAULT_MAX_PAYMENTS));
-        self.max_accounts
-            .get_or_insert((payments / 2).max(DEFAULT_MAX_ACCOUNTS));
+        let quarters = match memory_bytes.div_ceil(1 << 28) {
+            small @ ..4 => small,
+            quarters => quarters.next_multiple_of(4),
+        };
+        let payments = (quarters * PAYMENTS_PER_GIB / 4).min((*CAPACITY_RANGE.end()).into()) as u32;
+        let (payments, accounts) = if payments == 0 {
+            (DEFAULT_MAX_PAYMENTS, DEFAULT_MAX_ACCOUNTS)
+        } else {
+            (payments, payments / 2)
+        };
+        self.max_payments.get_or_insert(payments);
+        self.max_accounts.get_or_insert(accounts);
         self
     }
 }

@@ -81,6 +81,7 @@ fn the_longest_window_covers_only_enabled_rules() {
 fn only_caps_that_are_not_stated_grow_with_memory() {
     for (gib, payments, accounts) in [
         (0, 1_000_000, 250_000),
+        (1, 500_000, 250_000),
         (16, 8_000_000, 4_000_000),
         (1_024, 100_000_000, 50_000_000),
     ] {

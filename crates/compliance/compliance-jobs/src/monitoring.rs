@@ -120,11 +120,12 @@ impl Service {
         };
         let mut parties = PartyReader::new(&self.node, rules);
         while let Some(payments) = self.next_payments(&mut filter, &mut parties, None).await? {
-            backtest = compute(move || {
+            backtest = node::run_query(move || {
                 for it in payments {
+                    budget::checkpoint().map_err(|_| node::ReadError::Unavailable)?;
                     backtest.observe_for(it.payment, it.outside, it.customers);
                 }
-                backtest
+                Ok(backtest)
             })
             .await?;
         }

@@ -39,7 +39,9 @@ fn the_widest_spreadsheet_is_read_and_repeated_values_are_kept_once() {
 fn a_stopped_request_reads_no_list_but_can_load_a_stored_one() {
     let file = b"name\nOrlo Vantrek\n";
     let stored = read_list(&[file]).unwrap().encode();
-    Allowance::new(Budget::of_process(), Class::Other, std::time::Instant::now()).in_scope(|| {
+    let request = Allowance::new(Budget::of_process(), Class::Other, budget::Phase::Reading);
+    request.abandon();
+    request.in_scope(|| {
         assert!(matches!(read_list(&[file]), Err(ListError::Stopped(_))));
         let list = screening::List::decode(&stored).unwrap();
         assert!(matches!(list.index_bytes_max(), Err(ListError::Stopped(_))));

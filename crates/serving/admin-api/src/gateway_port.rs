@@ -218,11 +218,14 @@ impl GatewayPort {
             Vec::new(),
         )?;
         let step = self.step(UPLOAD, self.call.deadline);
-        self.wait(async move {
-            step.gateway
-                .check_payment_file(step.request(), sha256, events)
-                .await
-        })
+        self.wait(
+            async move {
+                step.gateway
+                    .check_payment_file(step.request(), sha256, events)
+                    .await
+            },
+            Allowance::current(),
+        )
     }
 
     fn authorized_payments(&mut self, transfers: &[NewTransfer]) -> Result<auth::Payments, PortError> {

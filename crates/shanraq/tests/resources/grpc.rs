@@ -46,7 +46,7 @@ fn accounts(inputs: &Inputs) -> v1::CreateAccountsRequest {
         accounts: inputs
             .new_ids(inputs.long_items())
             .map(|id| v1::Account {
-                id: Some(id.into()),
+                id: id as u64,
                 ..account.clone()
             })
             .collect(),

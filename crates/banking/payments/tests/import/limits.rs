@@ -6,7 +6,6 @@ use crate::support::{
 use budget::{Allowance, Budget, Class, Phase, Shares};
 use payments::{Progress, Stage};
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
 
 static BUDGET: LazyLock<Budget> = LazyLock::new(|| Budget::new(Shares::new(1 << 30, 1)));
 
@@ -52,7 +51,7 @@ fn an_import_that_runs_out_of_memory_reports_what_it_booked_and_resumes() {
         let mut ledger = MemoryLedger::default();
         fund(&mut ledger, &[(&own_iban(1), "EUR", "100")]);
         let mut file = payments::open_payments_from_bytes(xml.clone().into(), &mapping()).unwrap();
-        let request = Allowance::new(&BUDGET, Class::Other, Instant::now() + Duration::from_hours(1));
+        let request = Allowance::new(&BUDGET, Class::Other, budget::Phase::Reading);
         request.set_phase(phase);
         let mut exhaust = |progress: Progress| budget::heap::record(i64::from(progress.stage == stage) << 30);
         let options = import_options(&ledger);

@@ -62,6 +62,7 @@ impl Node {
     }
 
     fn scheduled_view(&self, scheduled: &ScheduledTransfer) -> Result<ScheduledTransferView, ReadError> {
+        budget::checkpoint().map_err(|_| ReadError::Unavailable)?;
         let accounts = [
             scheduled.transfer.debit_account_id,
             scheduled.transfer.credit_account_id,

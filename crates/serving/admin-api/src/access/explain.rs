@@ -143,6 +143,7 @@ async fn explain_policy(
         time_s: body.time.map(|time| time.0 / 1_000_000_000),
         second_factor_age_s: body.second_factor_seconds.map(u64::from),
     };
+    super::reserve_for_policies(body.policies.as_deref().unwrap_or_default()).await?;
     let names = (body.name.0.as_str(), body.operation.0.as_str());
     let explanation = state
         .gateway

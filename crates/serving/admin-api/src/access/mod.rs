@@ -218,6 +218,7 @@ async fn set_policies(
     mut input: Input<SetPolicies>,
 ) -> RestResult<AccessChanged> {
     let update: SetPolicies = input.read(&state, &call).await?.parse()?;
+    reserve_for_policies(&update.policies).await?;
     let warnings = state
         .gateway
         .set_policies(call.auth_request(), update.policies, update.instead_of)
@@ -477,4 +478,10 @@ async fn me(state: ApiState, call: Call, input: Input) -> RestResult<Me<'static>
         bank: zone.map(crate::compliance::time_zone::view),
         time_zone_unreadable,
     })
+}
+
+/// Compiling policies cannot be interrupted, so its memory is reserved first.
+async fn reserve_for_policies(text: &str) -> Result<(), api::ApiError> {
+    const COMPILED_BYTES_PER_BYTE: u64 = 128;
+    api::service::memory::reserve_before_changes(text.len() as u64 * COMPILED_BYTES_PER_BYTE).await
 }

@@ -287,7 +287,7 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
         let bytes: &[u8] = file.as_ref();
         reconciliation::pack_for_upload(bytes).map_err(invalid_file)
     };
-    let packed = Arc::new(node::run_query(|| Ok(pack())).await??);
+    let packed = Arc::new(node::run_query(move || Ok(pack())).await??);
     loop {
         let (packed, permit) = (packed.clone(), permit.clone());
         let reading = node::run_query(move || Ok((parse_file(&packed, redacts), permit)));

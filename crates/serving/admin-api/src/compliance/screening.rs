@@ -152,22 +152,53 @@ async fn get(state: ApiState, call: Call, input: Input) -> RestResult<ScreeningS
     json_response(&status(&state, &call)?)
 }
 
+/// What the compact encoding of a list can expand to.
+const DECODED_BYTES_PER_BYTE: usize = 64;
+/// What a name of the published lists takes in the index.
+const INDEX_BYTES_PER_NAME: u64 = 2_048;
+
+/// Refuses a list before it is stored, unless the next index of all lists fits beside the current one in each shard of this process.
+async fn reserve_index(state: &ApiState, call: &Call, list: &UploadedList) -> Result<(), ApiError> {
+    let controls = state.gateway.controls(call.auth_request())?;
+    let others = controls
+        .compliance()
+        .screening()
+        .lists
+        .values()
+        .filter(|it| it.summary.source != list.summary.source);
+    let other_names: u64 = others.map(|it| u64::from(it.summary.names)).sum();
+    let shards = match state.config.shards {
+        Some(api::ShardsConfig::Embedded(_)) => state.gateway.shard_count(),
+        _ => 1,
+    };
+    api::service::memory::reserve_before_changes(
+        (list.index_bytes + other_names * INDEX_BYTES_PER_NAME) * u64::from(shards),
+    )
+    .await
+}
+
 /// An uploaded list in its stored form.
 struct UploadedList {
     summary: ListSummary,
     encoded: Vec<u8>,
     is_extended: bool,
+    /// The most memory that its index takes.
+    index_bytes: u64,
     warnings: Vec<String>,
 }
 
 fn read_upload(file: &[u8], name: Option<&str>, keeps_details: bool) -> Result<UploadedList, ApiError> {
     // The command line reads large and multi-file lists itself, and sends their compact encoding.
+    if file.starts_with(b"SQSL") {
+        budget::reserve(file.len() * DECODED_BYTES_PER_BYTE)?;
+    }
     let decoded = screening::List::decode(file).map(|list| (list, Vec::new()));
     let read = decoded.or_else(|_| screening::read_list_with_warnings(&[file]));
-    let (mut list, mut warnings) = read.map_err(|error| ApiError::InvalidFile {
+    let invalid = |error: screening::ListError| ApiError::InvalidFile {
         detail: error.to_string(),
         line: None,
-    })?;
+    };
+    let (mut list, mut warnings) = read.map_err(invalid)?;
     if let Some(name) = name {
         let renamed = name.parse::<Source>().and_then(|name| list.rename(name));
         renamed.map_err(|error| ApiError::invalid_parameter("name", error.to_string()))?;
@@ -176,8 +207,11 @@ fn read_upload(file: &[u8], name: Option<&str>, keeps_details: bool) -> Result<U
         list.drop_details();
         warnings.push(screening::DETAILS_DROPPED.to_owned());
     }
+    let index_bytes = list.index_bytes_max().map_err(invalid)?;
+    budget::reserve(index_bytes as usize / 2)?;
     let encoded = list.encode();
     Ok(UploadedList {
+        index_bytes,
         summary: compliance::summarize_list(&list, &encoded),
         encoded,
         is_extended: list.is_extended(),
@@ -196,6 +230,7 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
         read_upload(&file, name.as_deref(), can_extend)
     });
     let mut list = read.await?;
+    reserve_index(&state, &call, &list).await?;
     if !is_dry_run {
         budget::begin_changes()?;
     }

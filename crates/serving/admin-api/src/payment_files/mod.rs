@@ -106,6 +106,7 @@ async fn set_mapping(
     mut input: Input<SetPaymentMapping>,
 ) -> RestResult<PaymentMapping> {
     let SetPaymentMapping { mapping } = input.read(&state, &call).await?.parse_with_nulls()?;
+    api::service::memory::reserve_before_changes(Mapping::parse_bytes_max(&mapping) as u64).await?;
     Mapping::parse(&mapping, MAPPING_NAME).map_err(|error| ApiError::from(&error))?;
     state.gateway.set_mapping(call.auth_request(), &mapping).await?;
     let stored = state.gateway.mapping_for_import()?;

@@ -22,12 +22,21 @@ pub(crate) fn estimate_for_body(length: usize) -> u64 {
 
 /// Waits briefly until the current request may load and decode its body. It must not have changed anything yet.
 pub(crate) async fn reserve_for_body(length: usize) -> Result<(), ApiError> {
+    admit(estimate_for_body(length), length as u64).await
+}
+
+/// Waits briefly for memory that the current request keeps until it ends. It must not have changed anything yet.
+pub async fn reserve_before_changes(bytes: u64) -> Result<(), ApiError> {
+    admit(bytes, bytes).await
+}
+
+async fn admit(estimated_bytes: u64, certain_bytes: u64) -> Result<(), ApiError> {
     let Some(allowance) = Allowance::current() else {
         return Ok(());
     };
     let phase = allowance.phase();
     allowance.set_phase(Phase::Reading);
-    while !allowance.try_reserve_estimate(estimate_for_body(length), length as u64)? {
+    while !allowance.try_reserve_estimate(estimated_bytes, certain_bytes)? {
         Box::pin(tokio::time::sleep(RETRY_INTERVAL)).await;
     }
     allowance.set_phase(phase);

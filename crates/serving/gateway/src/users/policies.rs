@@ -83,14 +83,14 @@ impl Gateway {
         granted.map(|action| action.permission.name()).collect()
     }
 
-    /// Compiles the `policies` field of a request, on a thread that may block.
+    /// Compiles the `policies` field of a request, below commit priority.
     pub(crate) async fn validate_policies(&self, text: String) -> Result<Policies, AuthError> {
         let actions = self.authorizer.policy_actions();
-        let validate = move |_: &_, _: &_, _| {
+        let validate = move || {
             Policies::validate(&text, &actions)
                 .map_err(|error| AuthError::invalid_field("/policies", error.to_string()))
         };
-        self.run_blocking(validate).await
+        node::run_query(move || Ok(validate())).await?
     }
 
     /// Warnings about invalid or questionable parts of the stored policies, which still apply.

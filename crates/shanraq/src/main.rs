@@ -19,7 +19,6 @@ mod terminal;
 mod time_arg;
 mod usage;
 
-use allocator as _;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -163,6 +162,7 @@ fn keep_temporary_files_on_disk() {
 fn main() -> ExitCode {
     exit_quietly_on_broken_pipe();
     keep_temporary_files_on_disk();
+    allocator::connect_to_budget();
     key_providers::install();
     let result = match parse_command() {
         Command::Up(args) => commands::up::run(&args),

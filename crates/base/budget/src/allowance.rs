@@ -19,7 +19,7 @@ pub const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 pub enum Phase {
     /// It has changed nothing. It waits briefly for memory, and stops at its deadline or when its client leaves.
     Reading,
-    /// It may have changed something. It stops only if it cannot get memory by its deadline.
+    /// It may have changed something. It stops only if it cannot get the memory to go on.
     Changing,
 }
 
@@ -128,6 +128,15 @@ impl Allowance {
         self.used_bytes() > SMALL_BYTES_MAX
     }
 
+    pub fn class(&self) -> Class {
+        self.0.class
+    }
+
+    /// Whether this is the request for which the others of its class wait.
+    pub fn is_borrower(&self) -> bool {
+        self.0.held().large.is_borrower
+    }
+
     pub fn phase(&self) -> Phase {
         match self.0.is_changing.load(Relaxed) {
             true => Phase::Changing,
@@ -220,7 +229,13 @@ impl Allowance {
             .deadline
             .get()
             .map_or(waited < WAIT_WITHOUT_DEADLINE_MAX, |it| now < *it);
-        let may_wait = has_time && (waited < WAIT_MAX || self.phase() == Phase::Changing);
+        let may_wait = has_time
+            && match (held.large.blocks_borrower(), self.phase()) {
+                // Each would otherwise wait for the other.
+                (true, Phase::Reading) => waited < WAIT_MAX / 10,
+                (true, Phase::Changing) | (false, Phase::Reading) => waited < WAIT_MAX,
+                (false, Phase::Changing) => true,
+            };
         match refusal {
             Refusal::Busy if may_wait => Ok(false),
             _ => Err(self.refuse(refusal)),

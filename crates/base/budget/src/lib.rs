@@ -7,6 +7,7 @@
 mod allowance;
 pub mod heap;
 mod pools;
+pub mod resident;
 mod scope;
 mod shares;
 #[cfg(test)]
@@ -14,7 +15,7 @@ mod tests;
 
 pub use allowance::{Allowance, Phase, RETRY_INTERVAL};
 pub use pools::{Budget, Class, Pool, Reservation, cache_bytes};
-pub use scope::{begin_changes, checkpoint, exempt, inherit, pause, reserve};
+pub use scope::{begin_changes, checkpoint, exempt, inherit, outside_request, pause, reserve};
 pub use shares::{LIMIT_BYTES_MIN, Shares};
 
 /// Why the work of a request must stop.

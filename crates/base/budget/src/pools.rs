@@ -1,7 +1,7 @@
 //! The pools from which requests reserve memory. No class can take from the pools of the other.
 
 use crate::{Refusal, Shares, heap};
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::sync::{LazyLock, OnceLock};
 
 static PROCESS: OnceLock<Budget> = OnceLock::new();
@@ -21,6 +21,7 @@ pub struct Pool {
     used_bytes: AtomicU64,
     /// The reservation of the one request that may exceed the capacity, or 0 if there is none.
     borrowed_bytes: AtomicU64,
+    is_borrower_waiting: AtomicBool,
 }
 
 impl Pool {
@@ -30,6 +31,7 @@ impl Pool {
             capacity_bytes,
             used_bytes: AtomicU64::new(0),
             borrowed_bytes: AtomicU64::new(0),
+            is_borrower_waiting: AtomicBool::new(false),
         }
     }
 
@@ -58,7 +60,7 @@ impl Pool {
 pub struct Reservation {
     pool: &'static Pool,
     bytes: u64,
-    is_borrower: bool,
+    pub(crate) is_borrower: bool,
 }
 
 impl Reservation {
@@ -74,6 +76,11 @@ impl Reservation {
             }
         }
         has_grown
+    }
+
+    /// Whether the borrower may be waiting for these bytes.
+    pub(crate) fn blocks_borrower(&self) -> bool {
+        self.bytes > 0 && !self.is_borrower && self.pool.is_borrower_waiting.load(Relaxed)
     }
 
     fn try_become_borrower(&mut self) -> bool {
@@ -93,6 +100,7 @@ impl Reservation {
             self.bytes = bytes;
         }
         if std::mem::take(&mut self.is_borrower) {
+            self.pool.is_borrower_waiting.store(false, Relaxed);
             self.pool.borrowed_bytes.store(0, Relaxed);
         }
     }
@@ -121,6 +129,8 @@ pub struct Budget {
     /// The part of the heap that belongs to large requests.
     pub(crate) measured_bytes: AtomicI64,
     pub(crate) refusals: AtomicU64,
+    /// Resident memory beyond the live allocations.
+    pub(crate) overhead_bytes: AtomicU64,
 }
 
 impl Budget {
@@ -135,6 +145,7 @@ impl Budget {
             ],
             measured_bytes: AtomicI64::new(0),
             refusals: AtomicU64::new(0),
+            overhead_bytes: AtomicU64::new(0),
             state_bytes: AtomicU64::new(0),
         }
     }
@@ -201,6 +212,12 @@ impl Budget {
         if bytes > available_bytes {
             return Err(Refusal::TooLarge { available_bytes });
         }
+        // The limit allows for an overhead of an eighth.
+        let unused = unused.saturating_sub(
+            self.overhead_bytes
+                .load(Relaxed)
+                .saturating_sub(self.shares.limit / 8),
+        );
         let pool_bytes_max = unused.saturating_sub(of_other_class.max(set_aside)).max(capacity);
         // Half of a scarce pool is left to the borrower.
         let of_others_max = capacity.min(pool_bytes_max / 2);
@@ -208,6 +225,9 @@ impl Budget {
         let has_grown = reservation.try_grow(bytes, without_borrowing.min(pool_bytes_max))
             || reservation.try_become_borrower()
                 && (bytes <= reservation.bytes || reservation.try_grow(bytes, pool_bytes_max));
+        if reservation.is_borrower {
+            reservation.pool.is_borrower_waiting.store(!has_grown, Relaxed);
+        }
         has_grown.then_some(()).ok_or(Refusal::Busy)
     }
 }

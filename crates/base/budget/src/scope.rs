@@ -126,9 +126,13 @@ pub fn begin_changes() -> Result<(), Refusal> {
 /// Makes blocking work count for the current request, on whichever thread it runs.
 pub fn inherit<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
     let allowance = Allowance::current();
-    move || match allowance {
-        Some(allowance) => allowance.in_blocking_scope(work),
-        None => work(),
+    move || {
+        let output = match allowance {
+            Some(allowance) => allowance.in_blocking_scope(work),
+            None => work(),
+        };
+        crate::resident::release_under_pressure();
+        output
     }
 }
 
@@ -150,9 +154,11 @@ pub async fn pause() {
 /// Runs work whose result belongs to the node, such as loading an index, outside the request that needs it first.
 pub async fn exempt<F: Future>(work: F) -> F::Output {
     let mut work = pin!(work);
-    poll_fn(|context| {
-        let _outer = OuterScope(switch_scope(None));
-        work.as_mut().poll(context)
-    })
-    .await
+    poll_fn(|context| outside_request(|| work.as_mut().poll(context))).await
+}
+
+/// Like [`exempt`], for blocking work.
+pub fn outside_request<T>(work: impl FnOnce() -> T) -> T {
+    let _outer = OuterScope(switch_scope(None));
+    work()
 }

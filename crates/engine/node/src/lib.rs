@@ -33,6 +33,7 @@ mod outcome_pool;
 mod preconditions;
 mod priority;
 pub mod problems;
+mod query_threads;
 mod reads;
 mod rebuild;
 mod recent;
@@ -74,11 +75,12 @@ pub use node::sharding::{
     CLIENT_CACHE_WAIT, CallKind, ClosingTotals, GrowthError, Relations, ShardStatus, ShardTransport,
     TransportError, WriterGate, WriterHealth, WriterHeights, fuzz_shard_call, page_end,
 };
-pub use node::{AccountFilter, ChangeFeed, Node, StoredText, TextCensus, run_query};
+pub use node::{AccountFilter, ChangeFeed, Node, StoredText, TextCensus};
 pub use node::{TextInventory, UnbookedState, UnbookedText};
 pub use options::NodeOptions;
 pub use preconditions::{Preconditions, Proposer, Screened, first_to_pay};
 pub use priority::{Priority, run_at_low_priority};
+pub use query_threads::{read_blocks, run_job, run_query};
 pub use reads::{AccountRange, LedgerView};
 pub use recent::EncryptedFeed;
 pub use recovery::{DataLayout, RecoverySource};

@@ -29,7 +29,7 @@ pub use customer_text::StoredText;
 pub use feed::ChangeFeed;
 pub use inventory::{TextCensus, TextInventory};
 pub use ledger_reads::AccountFilter;
-pub use queries::run_query;
+
 pub use unbooked_text::{UnbookedState, UnbookedText};
 
 use crate::Clock as _;

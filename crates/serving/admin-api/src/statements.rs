@@ -141,7 +141,8 @@ async fn build_statement(
             Err(error) => Err(port.to_api_error(&error)),
         }
     };
-    let file = state.statement_workers.run(call.deadline, write).await?;
+    let file =
+        api::service::memory::before_changes(state.statement_workers.run(call.deadline, write)).await?;
     Ok(Statement {
         file,
         file_name,

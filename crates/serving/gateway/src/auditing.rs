@@ -452,7 +452,7 @@ impl Gateway {
         call: impl FnOnce(&Trail) -> Result<T, AuditError> + Send + 'static,
     ) -> Result<T, AuthError> {
         let trail = self.trail.clone();
-        let task = tokio::task::spawn_blocking(budget::inherit(move || call(&trail)));
+        let task = node::read_blocks(move || Ok(call(&trail)));
         self.await_read(request.deadline, async {
             task.await
                 .map_err(|_| AuthError::Internal)?

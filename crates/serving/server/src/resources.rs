@@ -2,11 +2,37 @@
 
 use crate::config::Config;
 use api::service::spool::SpoolDirectory;
+use budget::resident::PressureGauge;
 use budget::{Budget, Pool, Shares};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use std::time::Duration;
 
 /// The open-file limit is raised to this, or to what the configured connections need.
 const DESIRED_FILES: u64 = 65_536;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Tells the budget how much memory is resident.
+#[derive(Default)]
+pub(crate) struct MemoryTask(PressureGauge);
+
+impl BackgroundTask for MemoryTask {
+    const NAME: &'static str = "memory";
+
+    fn start(&mut self) {
+        node::Priority::Critical.apply();
+    }
+
+    fn run_once(&mut self, _: &Shutdown) -> NextRun {
+        let text = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+        let mut pages = text.split(' ').skip(1).filter_map(|it| it.parse::<u64>().ok());
+        if let (Some(resident), Some(of_files)) = (pages.next(), pages.next()) {
+            self.0
+                .observe(resident.saturating_sub(of_files) * rustix::param::page_size() as u64);
+        }
+        NextRun::After(SAMPLE_INTERVAL)
+    }
+}
 
 /// Sets up the budget of the process, and returns how many connections each listener may accept.
 pub(crate) fn prepare(config: &Config) -> usize {

@@ -105,6 +105,9 @@ impl Server {
         let backup = config.backup_settings()?;
         let (mut tasks, mut api_config) = (TaskRunner::default(), config.api_config());
         api_config.max_connections = crate::resources::prepare(config);
+        if config.shard.as_ref().is_none_or(|it| it.embedded_in.is_none()) {
+            tasks.spawn(crate::resources::MemoryTask::default())?;
+        }
         api_config.shards = Some(shards);
         api_config.shard_marks_file = Some(config.node.directory.join("shard-marks"));
         let key_file = DataLayout::new(&config.node_options()).key_file;

@@ -26,6 +26,7 @@ pub struct Inputs {
     /// The number of items in a request or a page.
     pub items: usize,
     next_id: AtomicU64,
+    payout_leg: String,
 }
 
 fn list(ids: Range<u128>, item: impl Fn(u128) -> Value) -> Value {
@@ -50,8 +51,9 @@ fn scheduled(id: u128) -> Value {
 impl Inputs {
     /// Fills the ledger.
     pub fn prepare(environment: &Environment, items: usize) -> Self {
-        let inputs = Self {
+        let mut inputs = Self {
             items,
+            payout_leg: String::new(),
             next_id: AtomicU64::new(5 << 40),
         };
         environment.administer(
@@ -59,7 +61,10 @@ impl Inputs {
             "/v1/ledgers/978",
             &json!({ "name": "Euro", "currency": "EUR", "scale": 2 }),
         );
-        environment.administer("PUT", "/v1/payment-mapping", &json!({ "mapping": MAPPING }));
+        // The request is repeated once it is approved.
+        for _ in 0..2 {
+            environment.administer("PUT", "/v1/payment-mapping", &json!({ "mapping": MAPPING }));
+        }
         environment.administer("PUT", "/v1/aml/rules", &json!({ "enabled": true }));
         let post =
             |path: &str, body: Value| post_with_retry(std::slice::from_ref(&environment.admin), path, &body);
@@ -84,6 +89,11 @@ impl Inputs {
             let result = post("/v1/transactions", payout)["result"].to_string();
             assert!(result.contains("committed"), "{result}");
         }
+        let query = json!({ "limit": 1, "code": 3 });
+        inputs.payout_leg = post("/v1/transfers/query", query)["transfers"][0]["id"]
+            .as_str()
+            .unwrap()
+            .to_owned();
         inputs
     }
 
@@ -125,9 +135,11 @@ impl Inputs {
     pub fn path_value(&self, operation: &str) -> String {
         match operation {
             "getFinancialReport" => "general-ledger".to_owned(),
-            "getTransaction" | "getPayment" | "getTransfer" | "proveTransfer" | "reverseTransaction" => {
-                PAYOUT.to_string()
+            "getPayment" | "getTransfer" | "proveTransfer" | "refundTransfer" | "reverseTransfer" => {
+                self.payout_leg.clone()
             }
+            "getCustomer" => "7".to_owned(),
+            "getTransaction" | "reverseTransaction" => PAYOUT.to_string(),
             "refundTransaction" => (PAYOUT + 1).to_string(),
             "captureTransaction" => HOLD.to_string(),
             "voidTransaction" => (HOLD + 1).to_string(),
@@ -166,6 +178,16 @@ impl Inputs {
             "refundTransaction" => follow_up(2),
             "captureTransaction" => follow_up(3),
             "voidTransaction" => follow_up(4),
+            "describeAccounts" => {
+                let label = |id: u128| json!({ "id": id.to_string(), "name": "n".repeat(128), "aliases": list(0..8, |it| json!(format!("{id:a>60}{it}"))) });
+                json!({ "accounts": Value::from_iter(self.payees().take(self.items / 9).map(label)) })
+            }
+            "lookupAccountNumbers" => {
+                json!({ "numbers": list(0..self.items.min(4_000) as u128, |it| json!({ "account_number": format!("{it:030}"), "currency": "EUR" })) })
+            }
+            "searchAccounts" => json!({ "query": "n", "limit": 100 }),
+            "screenName" => json!({ "name": "Orlo Vantrek ".repeat(self.items / 26) }),
+            "previewTransfer" => transfer(self.new_ids(1).start),
             "runBacktest" => json!({}),
             "explainPolicy" => {
                 json!({ "name": "admin", "operation": "createTransfers", "policies": self.policies() })

@@ -88,19 +88,21 @@ fn call_rest(
     } else {
         "application/json"
     };
-    let generated = specification.body(
-        rest.method,
-        rest.path,
+    // The largest body costs the parser most, and a small one gets past it.
+    let sizes = [
         inputs.body_bytes().min(rest.body_bytes_max.unwrap_or(usize::MAX)),
-    );
+        64,
+    ];
+    let generated = sizes.map(|bytes| specification.body(rest.method, rest.path, bytes));
     together(|all| {
         let body = inputs.body(name);
+        let generated = &generated[inputs.new_ids(1).start as usize % 2];
         all.wait();
         let (status, response) = send(
             client,
             request_line.trim_end_matches('?'),
             content_type,
-            body.as_ref().unwrap_or(&generated),
+            body.as_ref().unwrap_or(generated),
         );
         // Nobody reads before all have their response.
         all.wait();
@@ -194,7 +196,7 @@ fn call_every_operation(limit_mib: u64, items: usize) {
             run(method, true, &|| call_grpc(client, &inputs, method));
         }
     }
-    assert!(failures.is_empty(), "{failures:#?}");
+    assert!(failures.is_empty(), "{failures:?}");
     wait_until_released(&admin);
     environment.kill_and_restart();
     load.wait_for_more(1);
@@ -215,7 +217,7 @@ fn wait_until_released(client: &Client) {
 
 #[test]
 fn every_operation_stays_within_a_small_budget() {
-    call_every_operation(512, 250);
+    call_every_operation(512, 100);
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! A node's change feed: yields final blocks in order from the caches or the journal, and waits for new ones.
 
-use super::queries::run_blocking;
 use super::{JournalReaderSlot, Node};
 use crate::ReadError;
 use crate::coalescing::{self, Coalescer};
+use crate::read_blocks;
 use crate::recent::{EncryptedFeed, RecentBlocks};
 use boxed_async::boxed;
 use journal::{Block, BlockDecryptor, HEADER_BYTES, Header, JournalError};
@@ -129,7 +129,7 @@ impl ChangeFeed {
         self.wait_for_next().await.then_some(())?;
         loop {
             let sources = self.sources.clone();
-            match run_blocking(move || sources.find(height)).await {
+            match read_blocks(move || sources.find(height)).await {
                 // The node has shut down, so the block will never appear.
                 Ok(None) if self.durable_height.has_changed().is_err() => return None,
                 // The block is final but not yet readable from this journal.

@@ -1,8 +1,9 @@
 //! Queries for holds (pending transfers): which are open, and what became of the others.
 
 use super::Node;
-use super::queries::{check_id_count, run_query};
+use super::queries::check_id_count;
 use crate::reads::StateRead;
+use crate::run_query;
 use crate::{ReadError, TransferView};
 use ledger::{AccountId, TimestampNs, TransferId};
 use std::cmp::Reverse;

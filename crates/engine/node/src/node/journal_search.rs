@@ -4,8 +4,8 @@
 
 use super::Node;
 use super::feed::BlockSources;
-use super::queries::{run_blocking, run_query};
 use crate::ReadError;
+use crate::{read_blocks, run_query};
 use boxed_async::boxed;
 use journal::{Block, Entry, Results};
 use ledger::{
@@ -48,7 +48,7 @@ impl Node {
         accepted: Vec<(TransferId, TimestampNs)>,
     ) -> Result<Vec<ActorId>, ReadError> {
         let mut search = self.start_search();
-        run_blocking(move || {
+        read_blocks(move || {
             accepted
                 .into_iter()
                 .map(|(id, at)| search.find_author(id, at))
@@ -62,7 +62,7 @@ impl Node {
         failed: Vec<(TransferId, TimestampNs)>,
     ) -> Result<HashMap<TransferId, Transfer>, ReadError> {
         let mut search = self.start_search();
-        run_blocking(move || search.find_failed_transfers(failed)).await
+        read_blocks(move || search.find_failed_transfers(failed)).await
     }
 
     pub(super) async fn local_attachment(
@@ -95,7 +95,7 @@ impl Node {
     #[boxed]
     pub async fn height_at(&self, at: TimestampNs) -> Result<Height, ReadError> {
         let mut search = self.start_search();
-        run_blocking(move || search.height_at(at)).await
+        read_blocks(move || search.height_at(at)).await
     }
 
     fn start_search(&self) -> JournalSearch {

@@ -1,7 +1,7 @@
 //! The totals of all accounts at a past time, at a cost that is bounded by the number of accounts.
 
 use super::Node;
-use super::queries::run_query;
+use crate::run_query;
 use crate::{LedgerView, ReadError};
 use boxed_async::boxed;
 use history::{Filter, Order};

@@ -2,10 +2,10 @@
 //! query waits for, and decrypts metadata. It must not modify anything.
 
 use super::Node;
+use crate::query_threads::{run_blocking, run_query};
 use crate::reads::{FoundAccount, LedgerView, StateRead};
 use crate::{
-    AccountEntryFilter, AccountView, BalanceAt, Page, Priority, ReadError, TransferView, TrialBalance,
-    trial_balance,
+    AccountEntryFilter, AccountView, BalanceAt, Page, ReadError, TransferView, TrialBalance, trial_balance,
 };
 use boxed_async::boxed;
 use history::{AccountSide, Filter, HistoryError, Reader, StoredRow};
@@ -15,8 +15,6 @@ use ledger::{
     TimestampNs, TransferId,
 };
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
-use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 impl Node {
@@ -293,39 +291,4 @@ fn to_read_error(error: HistoryError) -> ReadError {
 pub(super) fn log_history_error(error: impl std::error::Error) -> ReadError {
     tracing::error!(%error, code = "NOD-0021", "history cannot be read");
     ReadError::HistoryUnreadable
-}
-
-/// Runs slow work on the blocking thread pool.
-pub(super) async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
-) -> Result<T, ReadError> {
-    tokio::task::spawn_blocking(budget::inherit(work))
-        .await
-        .unwrap_or(Err(ReadError::Unavailable))
-}
-
-/// Like [`run_blocking`], on threads that run below commit priority. They form a pool of their own, because an
-/// unprivileged thread cannot raise its priority again.
-///
-/// # Errors
-/// The error of `work`.
-pub async fn run_query<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
-) -> Result<T, ReadError> {
-    let (sender, result) = tokio::sync::oneshot::channel();
-    let work = budget::inherit(work);
-    spawn_query(Box::new(move || drop(sender.send(work()))));
-    result.await.unwrap_or(Err(ReadError::Unavailable))
-}
-
-/// Takes a boxed job, because Tokio's task code is compiled again for each type of closure.
-fn spawn_query(job: Box<dyn FnOnce() + Send>) {
-    static POOL: LazyLock<Runtime> = LazyLock::new(|| {
-        Builder::new_current_thread()
-            .thread_name("query")
-            .on_thread_start(|| Priority::Query.apply())
-            .build()
-            .expect("a runtime without drivers needs no resources")
-    });
-    POOL.spawn_blocking(job);
 }

@@ -2,10 +2,11 @@
 //! history.
 
 use super::Node;
-use super::queries::{check_id_count, run_query};
+use super::queries::check_id_count;
 use crate::ReadError;
 use crate::messages::{ScheduledPage, ScheduledQuery, ScheduledTransferView, TransferRecord};
 use crate::reads::{LedgerView, StateRead};
+use crate::run_query;
 use history::StoredRow;
 use ledger::{AccountId, RowKind, ScheduledTransfer, TimestampNs, TransferId};
 use std::collections::BTreeMap;

@@ -4,8 +4,8 @@
 
 use super::Node;
 use super::inventory::owners_of;
-use super::queries::run_query;
 use super::unbooked_index::UnbookedIndex;
+use crate::run_query;
 use crate::{ReadError, TransferRecord};
 use controls::Action;
 use journal::{Block, Entry, Results};

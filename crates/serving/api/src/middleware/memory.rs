@@ -4,7 +4,7 @@ use crate::error::ApiError;
 use crate::operations::Operation;
 use crate::service::cluster::ForwardedTo;
 use crate::service::receive::spool_error;
-use crate::service::shard_network::READ_PATH;
+use crate::service::shard_network::{NOT_FOR_PAYMENT, READ_PATH};
 use crate::service::spool::{Spool, Spooled};
 use auth::Permission;
 use axum::body::HttpBody as _;
@@ -37,7 +37,12 @@ impl RequestAllowance {
             Some(it) => (Class::Other, it.changes_state),
             None if path.starts_with("/console") => (Class::Other, !request.method().is_safe()),
             // A shard in this process reads at its caller's expense.
-            None if path == READ_PATH && Allowance::current().is_none() => (Class::Other, false),
+            None if path == READ_PATH && Allowance::current().is_none() => {
+                match request.headers().contains_key(NOT_FOR_PAYMENT) {
+                    true => (Class::Other, false),
+                    false => (Class::Payment, false),
+                }
+            }
             None => return None,
         };
         let phase = if may_change {

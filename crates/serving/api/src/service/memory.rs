@@ -43,6 +43,18 @@ async fn admit(estimated_bytes: u64, certain_bytes: u64) -> Result<(), ApiError>
     Ok(())
 }
 
+/// Runs the part of a request that precedes its first change, and that can therefore be refused or cancelled.
+pub async fn before_changes<T>(work: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
+    let Some(allowance) = Allowance::current() else {
+        return work.await;
+    };
+    let phase = allowance.phase();
+    allowance.set_phase(Phase::Reading);
+    let output = work.await?;
+    allowance.set_phase(phase);
+    Ok(output)
+}
+
 /// Measures each step of `work`, and takes the next one only when there is memory for it.
 ///
 /// Once the budget has refused the request, `work` is not polled again. It therefore never acts on a read that failed for lack

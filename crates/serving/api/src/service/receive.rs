@@ -16,6 +16,12 @@ const DISCARD_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The whole body, once the request has the memory to decode it.
 pub(crate) async fn receive_body(body: Body, limit_bytes: usize) -> Result<Bytes, ApiError> {
+    let spool = spool_body(body, limit_bytes).await?;
+    reserve_for_body(spool.len()).await?;
+    spool.into_bytes().map_err(spool_error)
+}
+
+async fn spool_body(body: Body, limit_bytes: usize) -> Result<Spool, ApiError> {
     let too_large = || ApiError::BodyTooLarge { limit_bytes };
     let declared_bytes = body.size_hint().lower() as usize;
     let mut pieces = body.into_data_stream();
@@ -36,7 +42,17 @@ pub(crate) async fn receive_body(body: Body, limit_bytes: usize) -> Result<Bytes
             return Err(error);
         }
     }
-    reserve_for_body(spool.len()).await?;
+    Ok(spool)
+}
+
+/// The body of another shard's response, once the current request has the memory to decode it.
+pub(crate) async fn receive_response(body: Body, limit_bytes: usize) -> Result<Bytes, ApiError> {
+    let spool = spool_body(body, limit_bytes).await?;
+    if let Some(allowance) = budget::Allowance::current() {
+        while !allowance.try_reserve(2 * spool.len() as u64)? {
+            tokio::time::sleep(budget::RETRY_INTERVAL).await;
+        }
+    }
     spool.into_bytes().map_err(spool_error)
 }
 

@@ -10,7 +10,7 @@ use crate::service::shard_directory::{Directory, ShardNode};
 use crate::service::shard_marks::{Marks, SUPERSEDED};
 use crate::service::shard_writers::{WriterRefusal, Writers};
 use axum::Router;
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version};
 use axum::response::Response;
@@ -31,6 +31,8 @@ pub(super) const RESTORE: &str = "shanraq-restore";
 pub(super) const NOT_ADDED: &str = "none";
 /// The shard that the caller expects, in case another one has taken over the address.
 pub(crate) const EXPECTED_SHARD: &str = "shanraq-expected-shard";
+/// Marks a read that must not take the memory that is set aside for payments.
+pub(crate) const NOT_FOR_PAYMENT: &str = "shanraq-not-for-payment";
 /// Before rules version 9, a trial balance for a restricted caller carries all accounts of a shard.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 31;
 
@@ -252,6 +254,9 @@ impl ShardNetwork {
         let mut request = request
             .body(Body::from(body.clone()))
             .expect("the path and the headers are valid");
+        if budget::Allowance::current().is_some_and(|it| it.class() == budget::Class::Other) {
+            request.headers_mut().insert(NOT_FOR_PAYMENT, 1.into());
+        }
         self.add_mark_headers(shard, request.headers_mut());
         self.add_generation_header(request.headers_mut());
         request
@@ -288,7 +293,7 @@ pub(super) async fn read_body(response: Response) -> Result<Vec<u8>, TransportEr
     if response.status() != StatusCode::OK {
         return Err(TransportError::NotDelivered);
     }
-    let body = to_bytes(response.into_body(), BODY_BYTES_MAX).await;
+    let body = super::receive::receive_response(response.into_body(), BODY_BYTES_MAX).await;
     body.map(Vec::from).map_err(|_| TransportError::ResponseLost)
 }
 

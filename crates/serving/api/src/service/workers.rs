@@ -59,7 +59,7 @@ impl Workers {
         job: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {
         let permit = self.acquire(deadline).await?;
-        let result = node::run_query(move || {
+        let result = node::run_job(move || {
             let _permit = permit;
             Ok(job())
         });

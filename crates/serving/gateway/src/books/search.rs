@@ -237,12 +237,12 @@ pub(super) async fn search_index<T: Send + 'static>(
     node: Node,
     read: impl FnOnce(&SearchIndex, &Node, &Records) -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, ReadError> {
-    budget::exempt(run_query(move || {
+    run_query(move || {
         let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
         let records = node.records();
-        index.update(&node, &records)?;
+        budget::outside_request(|| index.update(&node, &records))?;
         read(&index, &node, &records)
-    }))
+    })
     .await
 }
 

@@ -1,7 +1,7 @@
 //! Changes the placement, on the writer of shard 0: adds a shard, and sets the weights.
 
 use super::Node;
-use crate::node::queries::run_query;
+use crate::run_query;
 use crate::{ReadError, SubmitError};
 use boxed_async::boxed;
 use shards::{Command, Prefix, Refusal, ShardId};

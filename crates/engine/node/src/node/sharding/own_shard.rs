@@ -6,7 +6,7 @@
 use super::encoding::{Query, Usage};
 use super::surveys::{ACCOUNTS_PER_PAGE, AccountPage};
 use super::{AllShards, Node, ShardStatus};
-use crate::node::queries::run_query;
+use crate::run_query;
 use crate::{
     AccountEntryFilter, AccountView, BalanceAt, Clock as _, LedgerView, NotAcrossShards, Page, ReadError,
     ScheduledPage, ScheduledQuery, ScheduledTransferView, TextCensus, TransferRecord, TransferView,

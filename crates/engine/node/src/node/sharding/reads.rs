@@ -7,7 +7,8 @@ use super::AllShards;
 use super::calls::Target;
 use super::encoding::Query;
 use crate::node::AccountFilter;
-use crate::node::queries::{check_id_count, run_query};
+use crate::node::queries::check_id_count;
+use crate::run_query;
 use crate::{
     AccountEntryFilter, AccountView, BalanceAt, NotAcrossShards, Page, ReadError, ScheduledPage,
     ScheduledQuery, ScheduledTransferView, TransferRecord, TransferView, TrialBalance, trial_balance,

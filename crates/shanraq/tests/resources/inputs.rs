@@ -183,7 +183,7 @@ impl Inputs {
                 json!({ "accounts": Value::from_iter(self.payees().take(self.items / 9).map(label)) })
             }
             "lookupAccountNumbers" => {
-                json!({ "numbers": list(0..self.items.min(4_000) as u128, |it| json!({ "account_number": format!("{it:030}"), "currency": "EUR" })) })
+                json!({ "numbers": vec![json!({ "account_number": "KZ059980000000000101", "currency": "EUR" }); self.items.min(4_000)] })
             }
             "searchAccounts" => json!({ "query": "n", "limit": 100 }),
             "screenName" => json!({ "name": "Orlo Vantrek ".repeat(self.items / 26) }),

@@ -174,7 +174,8 @@ fn call_every_operation(limit_mib: u64, items: usize) {
             .ok()
             .is_none_or(|names| names.split(',').any(|name| name == it.action.name))
     });
-    operations.sort_by_key(|it| it.changes_state);
+    // Reads come first, so that the size of what they read is known.
+    operations.sort_by_key(|it| it.changes_state && it.action.name != "issueStatement");
     for operation in operations {
         let name = operation.action.name;
         let client = match name {

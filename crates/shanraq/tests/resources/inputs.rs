@@ -22,6 +22,13 @@ pub fn longest_metadata() -> Value {
     json!({ "description": "d".repeat(4_000) })
 }
 
+pub fn sanctions_list(names: usize) -> String {
+    let rows: String = (0..names)
+        .map(|it| format!("Vantrek{it} Trading and Shipping {it}\n"))
+        .collect();
+    format!("name\n{rows}")
+}
+
 pub struct Inputs {
     /// The number of items in a request or a page.
     pub items: usize,
@@ -223,9 +230,8 @@ impl Inputs {
                         )
                     })
             }
-            "importSanctionsList" => {
-                "name\n".to_owned() + &rows(|it| format!("Vantrek{it} Trading and Shipping {it}\n"))
-            }
+            // The indexes of twice as many names do not fit on two shards, and are refused.
+            "importSanctionsList" => sanctions_list(6 * self.items),
             "reconcileStatements" => format!(
                 ":20:D\n:25:KZ989980000000009000\n:28C:1/1\n:60F:C260105EUR0,00\n{}:62F:C260105EUR{},00\n-\n",
                 rows(|it| format!(":61:260105C1,00NTRFNONREF\n:86:/EREF/E2E-{it}/\n")),

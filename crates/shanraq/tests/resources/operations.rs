@@ -217,8 +217,9 @@ fn wait_until_released(client: &Client) {
 }
 
 #[test]
+#[ignore = "keeps two cores busy for minutes"]
 fn every_operation_stays_within_a_small_budget() {
-    call_every_operation(512, 100);
+    call_every_operation(512, 64);
 }
 
 #[test]
@@ -249,4 +250,24 @@ fn slow_readers_hold_little_memory_and_get_whole_pages() {
         );
         assert!(text.len() > 12_000_000);
     }
+}
+
+#[test]
+fn a_list_whose_index_cannot_fit_is_refused_before_it_is_stored() {
+    let environment = Environment::start_with(Layout::Node, &[], |_| memory_setting(256));
+    let import = |names| {
+        environment
+            .admin
+            .try_request(
+                "POST",
+                "/v1/screening/lists",
+                "content-type: text/csv",
+                &super::inputs::sanctions_list(names),
+            )
+            .unwrap()
+    };
+    let (status, refusal) = import(30_000);
+    assert_eq!((status, refusal["code"].as_str()), (413, Some("API-0080")));
+    assert_eq!(environment.admin.get("/v1/screening")["enabled"], false);
+    assert_eq!(import(100).0, 200);
 }

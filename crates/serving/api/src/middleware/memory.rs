@@ -4,7 +4,7 @@ use crate::error::ApiError;
 use crate::operations::Operation;
 use crate::service::cluster::ForwardedTo;
 use crate::service::receive::spool_error;
-use crate::service::shard_network::{NOT_FOR_PAYMENT, READ_PATH};
+use crate::service::shard_network::{MEMORY_CLASS, READ_PATH};
 use crate::service::spool::{Spool, Spooled};
 use auth::Permission;
 use axum::body::HttpBody as _;
@@ -38,7 +38,7 @@ impl RequestAllowance {
             None if path.starts_with("/console") => (Class::Other, !request.method().is_safe()),
             // A shard in this process reads at its caller's expense.
             None if path == READ_PATH && Allowance::current().is_none() => {
-                match request.headers().contains_key(NOT_FOR_PAYMENT) {
+                match request.headers().get(MEMORY_CLASS)? == "other" {
                     true => (Class::Other, false),
                     false => (Class::Payment, false),
                 }

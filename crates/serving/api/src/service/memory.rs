@@ -1,19 +1,23 @@
 //! Runs requests within the memory budget. See `docs/adr/0091-requests-are-measured-against-one-memory-budget.md`.
 
 use crate::error::ApiError;
-use budget::{Allowance, Budget, Phase, RETRY_INTERVAL, Refusal};
+use budget::{Allowance, Budget, Class, Phase, RETRY_INTERVAL, Refusal};
 use ledger::EVENTS_PER_REQUEST_MAX;
 use metrics::Exposition;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::Poll;
+use std::time::Duration;
 
 /// A body is held as received, decoded, encrypted and journaled, and in the buffers between those stages.
 const BODY_COPIES: usize = 6;
 /// What an account or a transfer and its result take besides text, and the least that one usually takes in a body.
 const ITEM_BYTES: usize = 512;
 const ENCODED_ITEM_BYTES: usize = 32;
+const LARGE_BODY_BYTES: usize = 1 << 20;
+const GAP_FOR_PAYMENTS: Duration = Duration::from_millis(5);
+const TURN_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The memory that a request with a body of this length is expected to need.
 pub(crate) fn estimate_for_body(length: usize) -> u64 {
@@ -22,7 +26,18 @@ pub(crate) fn estimate_for_body(length: usize) -> u64 {
 
 /// Waits briefly until the current request may load and decode its body. It must not have changed anything yet.
 pub(crate) async fn reserve_for_body(length: usize) -> Result<(), ApiError> {
-    admit(estimate_for_body(length), length as u64).await
+    admit(estimate_for_body(length), length as u64).await?;
+    if length > LARGE_BODY_BYTES && Allowance::current().is_some_and(|it| it.class() == Class::Other) {
+        Box::pin(wait_for_turn()).await;
+    }
+    Ok(())
+}
+
+/// Decoding a large body occupies an API thread. This leaves a gap for payments between two of them.
+async fn wait_for_turn() {
+    static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let _turn = tokio::time::timeout(TURN_WAIT_MAX, TURN.lock()).await;
+    tokio::time::sleep(GAP_FOR_PAYMENTS).await;
 }
 
 /// Waits briefly for memory that the current request keeps until it ends. It must not have changed anything yet.

@@ -31,8 +31,8 @@ pub(super) const RESTORE: &str = "shanraq-restore";
 pub(super) const NOT_ADDED: &str = "none";
 /// The shard that the caller expects, in case another one has taken over the address.
 pub(crate) const EXPECTED_SHARD: &str = "shanraq-expected-shard";
-/// Marks a read that must not take the memory that is set aside for payments.
-pub(crate) const NOT_FOR_PAYMENT: &str = "shanraq-not-for-payment";
+/// Whose memory a read takes: `payment` or `other`. A read without it is background work, which is never refused.
+pub(crate) const MEMORY_CLASS: &str = "shanraq-memory-class";
 /// Before rules version 9, a trial balance for a restricted caller carries all accounts of a shard.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 31;
 
@@ -254,8 +254,14 @@ impl ShardNetwork {
         let mut request = request
             .body(Body::from(body.clone()))
             .expect("the path and the headers are valid");
-        if budget::Allowance::current().is_some_and(|it| it.class() == budget::Class::Other) {
-            request.headers_mut().insert(NOT_FOR_PAYMENT, 1.into());
+        if let Some(allowance) = budget::Allowance::current() {
+            let class = match allowance.class() {
+                budget::Class::Payment => "payment",
+                budget::Class::Other => "other",
+            };
+            request
+                .headers_mut()
+                .insert(MEMORY_CLASS, axum::http::HeaderValue::from_static(class));
         }
         self.add_mark_headers(shard, request.headers_mut());
         self.add_generation_header(request.headers_mut());

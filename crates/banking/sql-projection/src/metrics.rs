@@ -260,6 +260,7 @@ mod tests {
                 "shanraq_projection_differs gauge",
                 "shanraq_projection_rules_known gauge",
                 "shanraq_build_info gauge",
+                "shanraq_log_lines_dropped_total counter",
                 "shanraq_log_lines_total counter",
                 "process_start_time_seconds gauge",
                 "process_cpu_seconds_total counter",

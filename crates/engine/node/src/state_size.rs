@@ -5,7 +5,8 @@
 
 use crate::RequestBody;
 use budget::Budget;
-use ledger::{Archive, ArchiveFault, TransferFlags};
+use controls::Content;
+use ledger::{Archive, ArchiveFault, Transfer, TransferFlags};
 use records::Collection;
 use state::State;
 use std::sync::atomic::Ordering::Relaxed;
@@ -50,7 +51,16 @@ impl Drop for StateSize {
     }
 }
 
-/// Whether a request has a new id that would stay in memory. A retry has none.
+/// With shards, approved transfers are booked by a request of their own.
+fn is_approved(state: &State, transfers: &[Transfer]) -> bool {
+    let mut payable = state
+        .controls()
+        .proposals()
+        .filter(|it| it.is_payable(state.last_timestamp()));
+    payable.any(|it| matches!(&it.request.content, Content::Transfers { events, .. } if events.events.windows(transfers.len()).any(|it| it == transfers)))
+}
+
+/// Whether a request has a new id, or a longer label, that would stay in memory. A retry has none.
 pub(crate) fn would_grow(
     state: &State,
     history: &impl Archive,
@@ -68,7 +78,7 @@ pub(crate) fn would_grow(
                     .intersects(TransferFlags::PENDING | TransferFlags::SCHEDULED)
                     && !ledger.is_used(history, transfer.id)?
                 {
-                    return Ok(true);
+                    return Ok(!is_approved(state, &transfers.events));
                 }
             }
             false
@@ -77,7 +87,10 @@ pub(crate) fn would_grow(
             matches!(
                 it.collection,
                 Collection::AccountLabels | Collection::AccountNumbers
-            ) && state.records().document(it.collection, it.key).is_none()
+            ) && state
+                .records()
+                .document(it.collection, it.key)
+                .is_none_or(|stored| stored.value.len() < it.value.len())
         }),
         RequestBody::Refund(_)
         | RequestBody::DescribeLedger(_)

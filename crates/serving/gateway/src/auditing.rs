@@ -416,6 +416,7 @@ impl Gateway {
         let (runtime, deadline) = (tokio::runtime::Handle::current(), request.deadline);
         let page = self
             .with_trail(request, move |trail| {
+                let _timers = runtime.enter();
                 trail.search(&query, |record, subject| {
                     let implied = tokio::time::timeout_at(deadline.into(), resolver.implies(record, subject));
                     runtime

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 /// The open-file limit is raised to this, or to what the configured connections need.
 const DESIRED_FILES: u64 = 65_536;
+/// A stalled upload keeps a part of this in buffers.
+const MEMORY_BYTES_PER_CONNECTION: u64 = 512 << 10;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Tells the budget how much memory is resident.
@@ -24,11 +26,12 @@ impl BackgroundTask for MemoryTask {
     }
 
     fn run_once(&mut self, _: &Shutdown) -> NextRun {
-        let text = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-        let mut pages = text.split(' ').skip(1).filter_map(|it| it.parse::<u64>().ok());
-        if let (Some(resident), Some(of_files)) = (pages.next(), pages.next()) {
-            self.0
-                .observe(resident.saturating_sub(of_files) * rustix::param::page_size() as u64);
+        let text = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let field = text
+            .split_once("RssAnon:")
+            .and_then(|(_, rest)| rest.split_whitespace().next());
+        if let Some(kibibytes) = field.and_then(|it| it.parse::<u64>().ok()) {
+            self.0.observe(kibibytes << 10);
         }
         NextRun::After(SAMPLE_INTERVAL)
     }
@@ -54,7 +57,7 @@ pub(crate) fn prepare(config: &Config) -> usize {
             "the limit of {files} open files allows only {connections} connections; raise it with `ulimit -n` or LimitNOFILE"
         );
     }
-    connections as usize
+    connections.min(config.memory_bytes() / MEMORY_BYTES_PER_CONNECTION) as usize
 }
 
 /// Returns the limit that is in force afterwards.

@@ -2,7 +2,7 @@
 
 use super::{memory_setting, take_peak_mib};
 use harness::client::Client;
-use harness::environment::{Environment, Layout};
+use harness::environment::{APPROVAL_THRESHOLD, Control, Environment, Layout};
 use harness::wait::wait_until;
 use serde_json::{Value, json};
 
@@ -92,4 +92,29 @@ fn a_full_node_refuses_only_new_state_and_starts_again() {
         .while_stopped(|it| std::fs::write(it.path("node.toml"), memory_setting(4 * LIMIT_MIB)).unwrap());
     assert_eq!(book(client, 2, hold()), "created", "a refusal uses no id");
     assert!(!client.has_problem("NOD-0054"));
+}
+
+#[test]
+fn full_shards_book_an_approved_hold_and_refuse_a_longer_label() {
+    let environment = Environment::start_with(Layout::Shards(2), &[Control::Approval], |_| {
+        memory_setting(LIMIT_MIB)
+    });
+    let (client, maker) = (&environment.admin, environment.add_person("maker", "teller"));
+    let rename = |name: &str| {
+        client
+            .request("", "PUT", "/v1/accounts/1/label", &json!({ "name": name }))
+            .0
+    };
+    assert_eq!(create_accounts(client, 0).0, 200);
+    assert_eq!(rename("Anna"), 200);
+    let hold = json!({ "debit_account_id": 1, "credit_account_id": 2, "amount": APPROVAL_THRESHOLD + 1, "ledger": 1, "code": 1, "flags": ["pending"] });
+    let (_, waiting) = maker.request("", "PUT", "/v1/transfers/1", &hold);
+    let refusal = (1..)
+        .map(|batch| create_accounts(client, batch))
+        .find(|it| it.0 != 200);
+    assert_eq!(refusal.unwrap().1["code"], "API-0011");
+
+    environment.approve(waiting["proposal"].as_str().unwrap());
+    assert_eq!(client.get("/v1/transfers/1")["id"], "1");
+    assert_eq!((rename(&"Anna".repeat(30)), rename("Anne")), (503, 200));
 }

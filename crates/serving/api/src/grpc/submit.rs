@@ -110,7 +110,9 @@ async fn read_requests(
         } = match message {
             Ok(Some(admitted)) => admitted,
             Ok(None) => return,
-            Err(status) => {
+            Err(mut status) => {
+                // An outcome would seem to describe the whole stream.
+                status.metadata_mut().remove(wire::OUTCOME);
                 // The client is gone or the message is malformed. Requests that were already accepted still
                 // get replies.
                 let _ = sender.send(Err(status)).await;

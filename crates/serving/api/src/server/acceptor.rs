@@ -237,13 +237,14 @@ async fn reject_plaintext(request: Request) -> Response {
 }
 
 fn http_builder(head_timeout: Duration) -> Builder<TokioExecutor> {
-    // A stream that waits keeps its window's worth of memory.
-    let stream_window =
-        (budget::Budget::of_process().shares.limit / 2_048).clamp(1 << 16, STREAM_WINDOW_BYTES.into()) as u32;
+    // A connection or a stream that waits keeps its buffer or its window.
+    let memory_limit = budget::Budget::of_process().shares.limit;
+    let stream_window = (memory_limit / 2_048).clamp(1 << 16, STREAM_WINDOW_BYTES.into()) as u32;
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
         .timer(TokioTimer::new())
+        .max_buf_size((memory_limit / 32_768).clamp(64 << 10, 400 << 10) as usize)
         .header_read_timeout(head_timeout);
     builder
         .http2()

@@ -5,7 +5,7 @@
 
 use super::memory::reserve_for_body;
 use super::spool::Spool;
-use crate::error::ApiError;
+use crate::error::{ApiError, ErrorLocation};
 use axum::body::{Body, BodyDataStream, Bytes, HttpBody as _};
 use futures::StreamExt as _;
 use std::io::Write as _;
@@ -31,8 +31,8 @@ async fn spool_body(body: Body, limit_bytes: usize) -> Result<Spool, ApiError> {
     }
     let mut spool = Spool::expecting(declared_bytes);
     while let Some(piece) = pieces.next().await {
-        // If the connection broke, the response is never read.
-        let piece = piece.map_err(|_| too_large())?;
+        let piece = piece
+            .map_err(|_| ApiError::invalid_field(ErrorLocation::Pointer(String::new()), "was cut short"))?;
         let stored = match spool.len() + piece.len() > limit_bytes {
             true => Err(too_large()),
             false => append(&mut spool, &piece),

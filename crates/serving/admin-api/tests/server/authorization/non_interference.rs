@@ -222,8 +222,10 @@ fn mask_times_and_heights(text: &str) -> String {
             .map_or(rest.len(), |length| start + length);
         let (prefix, number) = (&rest[..start], &rest[start..end]);
         let field = prefix.trim_end_matches([':', '"', ' ']);
-        let is_masked =
-            number.len() == 19 && number < "3" || field.ends_with("height") || field.ends_with("indexed");
+        let is_masked = number.len() == 19 && number < "3"
+            || field.ends_with("height")
+            || field.ends_with("indexed")
+            || field.ends_with("reserved_bytes");
         masked.extend([prefix, if is_masked { "_" } else { number }]);
         rest = &rest[end..];
     }

@@ -83,6 +83,8 @@ pub(crate) fn would_grow(
             }
             false
         }
+        // A replay writes its labels as ordinary documents.
+        RequestBody::PutDocuments(_) if state.controls().recovery().is_replaying() => false,
         RequestBody::PutDocuments(documents) => documents.iter().any(|it| {
             matches!(
                 it.collection,

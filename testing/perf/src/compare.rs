@@ -18,6 +18,7 @@ use tooling::process::{capture, format_command};
 
 const THROUGHPUT: &str = "transfers_per_second";
 const SERVER_CPU: &str = "cpu_seconds_per_million";
+const INSTRUCTIONS: &str = "instructions_per_transfer";
 
 /// One load, and the figures of its report that are compared. Only throughput can fail the comparison.
 struct Scenario {
@@ -43,6 +44,9 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: ALL_CONTROLS, arguments: "--workload batch", figures: &[THROUGHPUT], is_default: false },
     Scenario { name: "open-100k", arguments: "--workload open-100k --seconds 10", figures: &["p50_us", "p99_us"], is_default: false },
     Scenario { name: REPLICATED, arguments: "--workload open-100k --seconds 10", figures: &["p50_us", "p99_us"], is_default: false },
+    Scenario { name: "batch-counted", arguments: "--workload batch --transfers 400000 --instructions", figures: &[INSTRUCTIONS], is_default: false },
+    Scenario { name: "rest-counted", arguments: "--workload rest --transfers 10000 --instructions", figures: &[INSTRUCTIONS], is_default: false },
+    Scenario { name: "real-counted", arguments: "--workload real-payments --accounts 10000 --transfers 30000 --instructions", figures: &[INSTRUCTIONS], is_default: false },
 ];
 
 /// Only the current version has its controls on, so the ratio is reported but not checked.

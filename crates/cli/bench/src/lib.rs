@@ -12,6 +12,7 @@ mod engine;
 mod flood;
 mod floor;
 mod histogram;
+mod instructions;
 mod kernel_counters;
 mod large_history;
 mod monitoring_overhead;
@@ -87,6 +88,10 @@ pub struct BenchArgs {
     /// Count the server's system calls with `perf`, which slows them down. Usually requires root.
     #[arg(long, conflicts_with = "address")]
     pub system_calls: bool,
+    /// Count the server's instructions with Valgrind's Callgrind, which slows it down about fifty times. With a file, the
+    /// profile is kept in it.
+    #[arg(long, value_name = "FILE", num_args = 0..=1, conflicts_with_all = ["address", "system_calls", "floor"])]
+    pub instructions: Option<Option<PathBuf>>,
     /// Alternate `open-100k` with a server that only appends and responds, three runs each, and compare their latency.
     #[arg(long, conflicts_with_all = ["address", "config", "tls", "monitoring", "limits", "privacy", "all_controls"])]
     pub floor: bool,

@@ -1,8 +1,9 @@
 //! The server under test: manages its process and data directory, and reads their resource usage.
 
+use super::instructions::InstructionCounter;
 use super::monitoring_overhead::{Monitoring, MonitoringMode};
 use super::{BenchArgs, TlsMode, tls_overhead};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use connect::{Outbound, Secret, Tls, Token};
 use remote::admin_client::AdminClient;
 use server::Listening;
@@ -78,6 +79,7 @@ struct ServerProcess {
     certificates: Option<TempDir>,
     _monitoring: Option<Monitoring>,
     key_store: Option<TempDir>,
+    instructions: Option<InstructionCounter>,
 }
 
 impl BenchServer {
@@ -124,8 +126,14 @@ impl BenchServer {
         let key_store = needs_key_store.then(tempfile::tempdir).transpose()?;
         let binary = args.server.clone().map_or_else(std::env::current_exe, Ok);
         let binary = binary.context("cannot find this binary")?;
+        let instructions = args.instructions.as_ref();
+        let instructions = instructions
+            .map(|profile| InstructionCounter::new(profile.as_deref()))
+            .transpose()?;
         let (child, listening) = spawn_server(
-            &binary,
+            instructions
+                .as_ref()
+                .map_or_else(|| Command::new(&binary), |it| it.command(&binary)),
             listen,
             directory.path(),
             config.as_deref(),
@@ -149,6 +157,7 @@ impl BenchServer {
                 certificates,
                 _monitoring: monitoring,
                 key_store,
+                instructions,
             }),
         };
         if args.tls == TlsMode::On {
@@ -166,11 +175,15 @@ impl BenchServer {
         let Some(process) = &mut self.process else {
             bail!("the restart workload starts its own server and cannot be used with --address")
         };
+        ensure!(
+            process.instructions.is_none(),
+            "--instructions cannot count across a restart of the server"
+        );
         process.child.kill()?;
         process.child.wait()?;
         let started = Instant::now();
         let (child, listening) = spawn_server(
-            &process.binary,
+            Command::new(&process.binary),
             "127.0.0.1:0",
             process.directory.path(),
             process.config.as_deref(),
@@ -185,6 +198,11 @@ impl BenchServer {
     /// `None` for an external server.
     pub fn process_id(&self) -> Option<u32> {
         self.process.as_ref().map(|process| process.child.id())
+    }
+
+    /// `None` without `--instructions`.
+    pub fn instructions(&self) -> Option<&InstructionCounter> {
+        self.process.as_ref()?.instructions.as_ref()
     }
 
     /// CPU seconds that the process has used so far; 0 for an external server.
@@ -230,14 +248,14 @@ impl Drop for ServerProcess {
 }
 
 fn spawn_server(
-    binary: &Path,
+    mut command: Command,
     listen: &str,
     directory: &Path,
     config: Option<&Path>,
     key_store: Option<&TempDir>,
     log: Stdio,
 ) -> Result<(Child, Listening)> {
-    let mut child = Command::new(binary)
+    let mut child = command
         .args(["serve", "--json", "--listen", listen, "--dir"])
         .arg(directory)
         .args(config.iter().flat_map(|path| [Path::new("--config"), path]))
@@ -250,7 +268,7 @@ fn spawn_server(
         .stdout(Stdio::piped())
         .stderr(log)
         .spawn()
-        .with_context(|| format!("cannot start the server {}", binary.display()))?;
+        .with_context(|| format!("cannot start the server with {}", command.get_program().display()))?;
     let mut line = String::new();
     let output = child.stdout.take().expect("stdout is piped");
     BufReader::new(output).read_line(&mut line)?;

@@ -44,8 +44,8 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         Workload::RealPayments => crate::real_payments::run(args).await,
         Workload::Engine => {
             ensure!(
-                args.server.is_none() && !args.all_controls,
-                "--workload engine runs no server, so --server and --all-controls do not apply"
+                args.server.is_none() && !args.all_controls && args.instructions.is_none(),
+                "--workload engine runs no server, so --server, --all-controls and --instructions do not apply"
             );
             tokio::task::block_in_place(|| engine::run(args))
         }
@@ -110,6 +110,9 @@ impl<'a> Bench<'a> {
     pub fn begin_measurement(&mut self) -> Result<()> {
         let counted_process = self.server.process_id().filter(|_| self.args.system_calls);
         self.system_calls = counted_process.map(SystemCallCounter::start).transpose()?;
+        if let Some(counter) = self.server.instructions() {
+            counter.start()?;
+        }
         self.loopback_bytes_at_start = loopback_bytes();
         self.disk_bytes_at_start = self.server.disk_bytes();
         self.server_cpu_at_start_s = self.server.cpu_seconds();
@@ -145,6 +148,9 @@ impl<'a> Bench<'a> {
         }
         if let Some(counter) = self.system_calls.take() {
             self.add_result("system_calls_per_transfer", counter.finish()? as f64 / transfers);
+        }
+        if let Some(counter) = self.server.instructions() {
+            self.add_result("instructions_per_transfer", counter.finish()? as f64 / transfers);
         }
         Ok(BenchReport {
             workload: workload_name(self.args.workload),
@@ -237,6 +243,9 @@ pub fn command_to_repeat(args: &BenchArgs) -> String {
     }
     if args.system_calls {
         command += " --system-calls";
+    }
+    if args.instructions.is_some() {
+        command += " --instructions";
     }
     if args.named_payments && !args.all_controls {
         command += " --named-payments";

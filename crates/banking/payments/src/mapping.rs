@@ -5,6 +5,8 @@
 
 mod csv;
 mod file;
+mod prefixes;
+mod rule_index;
 
 pub use file::DuplicatePolicy;
 
@@ -16,8 +18,11 @@ pub(crate) use csv::{CsvOptions, DateOrder, ThousandsSeparator};
 use file::{Bank, ClearingRule, MappingFile, OwnAccountRule};
 use jiff::tz::TimeZone;
 use ledger::{Account, AccountFlags, AccountId, Code, LedgerDescription, LedgerId};
+use prefixes::matches_prefix;
+use rule_index::RuleIndex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
 /// A currency that payments may use.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,12 +60,14 @@ pub enum UnmappedReason {
     CurrencyMismatch,
 }
 
-/// A validated mapping file.
+/// A validated mapping file. Its clones share the rules.
 #[derive(Clone, Debug)]
 pub struct Mapping {
-    file: MappingFile,
-    currencies: BTreeMap<String, Currency>,
-    overdraft_accounts: BTreeSet<AccountRef>,
+    file: Arc<MappingFile>,
+    index: Arc<RuleIndex>,
+    currencies: Arc<BTreeMap<String, Currency>>,
+    overdraft_accounts: Arc<BTreeSet<AccountRef>>,
+    time_zone: Option<String>,
     /// Empty, except during an import.
     pub(crate) directory: crate::directory::Directory,
     /// Enabled only during an import, so that no number outlives it.
@@ -111,7 +118,7 @@ impl Mapping {
         Self::parse(&text, &file)
     }
 
-    /// Bounds the memory that [`Mapping::parse`] takes. It has no checkpoint, because payments parse the stored mapping.
+    /// Bounds the memory that [`Mapping::parse`] takes. It has no checkpoint, because a payment may need the stored mapping.
     #[must_use]
     pub fn parse_bytes_max(text: &str) -> usize {
         const BYTES_PER_TABLE: usize = 1_200;
@@ -126,6 +133,7 @@ impl Mapping {
     pub fn parse(text: &str, name: &str) -> Result<Self, PaymentsError> {
         let file::ParsedMapping {
             file,
+            index,
             currencies,
             overdraft_accounts,
         } = file::parse(text).map_err(|location| PaymentsError::Mapping {
@@ -133,9 +141,11 @@ impl Mapping {
             location,
         })?;
         Ok(Self {
-            file,
-            currencies,
-            overdraft_accounts,
+            time_zone: file.bank.time_zone.as_ref().map(|it| it.get_ref().clone()),
+            file: Arc::new(file),
+            index: Arc::new(index),
+            currencies: Arc::new(currencies),
+            overdraft_accounts: Arc::new(overdraft_accounts),
             directory: Default::default(),
             ids: Default::default(),
         })
@@ -189,13 +199,8 @@ impl Mapping {
             }
         };
         match (&agent.bic, &agent.member_id) {
-            (Some(bic), _) if !bics.is_empty() => {
-                let bic = bank_key(bic);
-                to_match(bics.iter().any(|own| bic.starts_with(&bank_key(own))))
-            }
-            (_, Some(id)) if !member_ids.is_empty() => {
-                to_match(member_ids.iter().any(|own| own.eq_ignore_ascii_case(id)))
-            }
+            (Some(bic), _) if !bics.is_empty() => to_match(self.index.has_bic(bic)),
+            (_, Some(id)) if !member_ids.is_empty() => to_match(self.index.has_member_id(id)),
             _ => BankMatch::Unknown,
         }
     }
@@ -203,11 +208,7 @@ impl Mapping {
     /// The name of the time zone that determines the bank's business day. `None` means UTC.
     #[must_use]
     pub fn time_zone_name(&self) -> Option<&str> {
-        self.file
-            .bank
-            .time_zone
-            .as_ref()
-            .map(|zone| zone.get_ref().as_str())
+        self.time_zone.as_deref()
     }
 
     /// Replaces the mapping's own zone with the ledger's.
@@ -216,7 +217,7 @@ impl Mapping {
     /// Fails if this machine does not know the zone.
     pub fn set_time_zone(&mut self, name: &str) -> Result<(), jiff::Error> {
         TimeZone::get(name)?;
-        self.file.bank.time_zone = Some(toml::Spanned::new(0..0, name.to_owned()));
+        self.time_zone = Some(name.to_owned());
         Ok(())
     }
 
@@ -318,21 +319,21 @@ impl Mapping {
             .filter(|account| matches!(account, AccountRef::Iban(_)))
             .map(AccountRef::id);
         let bank_keys = [&agent.bic, &agent.member_id].map(|id| id.as_deref().map(bank_key));
-        let rule = self
-            .file
-            .clearing
-            .iter()
-            .map(toml::Spanned::get_ref)
-            .filter(|rule| {
-                bank_keys
-                    .iter()
-                    .any(|key| matches_optional_prefix(&rule.agent, key.as_deref()))
-                    && matches_optional_prefix(&rule.iban_prefix, iban)
-            })
-            .filter(|rule| rule.currency.as_ref().is_none_or(|code| *code == currency.code))
-            .max_by_key(|rule| specificity(rule))
-            .ok_or(UnmappedReason::NoRule)?;
-        Ok(self.clearing_account_for_rule(rule, currency))
+        let applies = |rule: &ClearingRule| {
+            bank_keys
+                .iter()
+                .any(|key| matches_optional_prefix(&rule.agent, key.as_deref()))
+                && matches_optional_prefix(&rule.iban_prefix, iban)
+                && rule.currency.as_ref().is_none_or(|code| *code == currency.code)
+        };
+        let mut best = None;
+        self.index
+            .for_each_clearing_candidate(&bank_keys, iban, |position| {
+                let rule = self.file.clearing[position].get_ref();
+                best = best.max(applies(rule).then(|| (specificity(rule), position)));
+            });
+        let (_, position) = best.ok_or(UnmappedReason::NoRule)?;
+        Ok(self.clearing_account_for_rule(self.file.clearing[position].get_ref(), currency))
     }
 
     /// A clearing account by its name, for opening balances.
@@ -401,22 +402,8 @@ impl Mapping {
     }
 
     fn own_rule(&self, account: &AccountRef) -> Option<&OwnAccountRule> {
-        self.file
-            .own
-            .iter()
-            .map(toml::Spanned::get_ref)
-            .find(|rule| rule.applies_to(account))
+        Some(self.file.own[self.index.own_rule(account)?].get_ref())
     }
-}
-
-/// `?` matches any single character, such as an IBAN check digit.
-fn matches_prefix(pattern: &str, text: &str) -> bool {
-    let mut letters = text.chars();
-    pattern.chars().all(|expected| {
-        letters
-            .next()
-            .is_some_and(|letter| expected == '?' || expected == letter)
-    })
 }
 
 fn matches_optional_prefix(pattern: &Option<String>, given: Option<&str>) -> bool {

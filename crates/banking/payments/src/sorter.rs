@@ -69,7 +69,7 @@ impl<const N: usize> Sorter<N> {
             self.buffer = Vec::new();
         }
         if let Some(error) = self.error.take() {
-            let directory = std::env::temp_dir();
+            let directory = tempfile::env::temp_dir();
             let text = format!(
                 "cannot write a temporary file in {} (set TMPDIR to use another directory): {error}",
                 directory.display()

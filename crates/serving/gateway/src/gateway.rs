@@ -49,6 +49,7 @@ pub struct Gateway {
     pub(crate) past_sign_ons: PastSignOns,
     pub(crate) durability_cache: DurabilityCache,
     pub(crate) mapping_zone: crate::time_zone::MappingZoneCache,
+    pub(crate) parsed_mapping: Mutex<Option<(ledger::TimestampNs, payments::Mapping)>>,
     pub(crate) trail: Arc<audit::Trail>,
     pub(crate) compliance: Arc<compliance::Service>,
     pub(crate) privacy: Arc<privacy::Service>,
@@ -85,6 +86,7 @@ impl Gateway {
             past_sign_ons: PastSignOns::default(),
             durability_cache: DurabilityCache::default(),
             mapping_zone: Default::default(),
+            parsed_mapping: Mutex::default(),
             trail: Arc::new(audit::Trail::new(
                 node.clone(),
                 member_name,

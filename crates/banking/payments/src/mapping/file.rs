@@ -1,7 +1,8 @@
 //! The TOML schema of the mapping file, and its validation. Unknown keys are rejected.
 
 use super::csv::CsvOptions;
-use super::{Currency, bank_key, matches_prefix};
+use super::rule_index::RuleIndex;
+use super::{Currency, bank_key};
 use crate::{AccountRef, LocatedError, identifiers, iso4217};
 use ledger::{AccountFlags, LedgerId};
 use serde::Deserialize;
@@ -146,21 +147,6 @@ pub(super) struct OwnAccountRule {
     pub(super) opened_by_payments: Option<bool>,
 }
 
-impl OwnAccountRule {
-    /// Whether this rule applies to the account.
-    pub(super) fn applies_to(&self, account: &AccountRef) -> bool {
-        match account {
-            AccountRef::Iban(iban) => self
-                .iban_prefix
-                .as_ref()
-                .is_some_and(|pattern| matches_prefix(pattern, iban)),
-            AccountRef::Other { scheme, id } => self.id_prefix.as_ref().is_some_and(|pattern| {
-                self.scheme.as_deref().unwrap_or("") == scheme && matches_prefix(pattern, id)
-            }),
-        }
-    }
-}
-
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ClearingRule {
@@ -195,6 +181,7 @@ impl FlagName {
 /// A mapping file, with its currencies and overdraft accounts parsed.
 pub(super) struct ParsedMapping {
     pub(super) file: MappingFile,
+    pub(super) index: RuleIndex,
     pub(super) currencies: BTreeMap<String, Currency>,
     pub(super) overdraft_accounts: BTreeSet<AccountRef>,
 }
@@ -223,9 +210,11 @@ pub(super) fn parse(text: &str) -> Result<ParsedMapping, LocatedError> {
             LocatedError::new(line(), format!("clearing[{index}].{field}"), message)
         })?;
     }
-    let overdraft_accounts = parse_overdraft_accounts(text, &file)?;
+    let index = RuleIndex::new(&file);
+    let overdraft_accounts = parse_overdraft_accounts(text, &file, &index)?;
     Ok(ParsedMapping {
         file,
+        index,
         currencies,
         overdraft_accounts,
     })
@@ -233,19 +222,11 @@ pub(super) fn parse(text: &str) -> Result<ParsedMapping, LocatedError> {
 
 /// Parses the accounts that may be overdrawn. An entry that matches no rule could never apply, so it is an
 /// error.
-fn parse_overdraft_accounts(text: &str, file: &MappingFile) -> Result<BTreeSet<AccountRef>, LocatedError> {
-    // IBANs have no scheme.
-    let mut patterns = BTreeMap::<Option<&str>, BTreeSet<String>>::new();
-    for rule in file.own.iter().map(Spanned::get_ref) {
-        let scheme = rule
-            .id_prefix
-            .as_ref()
-            .map(|_| rule.scheme.as_deref().unwrap_or(""));
-        patterns
-            .entry(scheme)
-            .or_default()
-            .extend(rule.id_prefix.iter().chain(&rule.iban_prefix).cloned());
-    }
+fn parse_overdraft_accounts(
+    text: &str,
+    file: &MappingFile,
+    rules: &RuleIndex,
+) -> Result<BTreeSet<AccountRef>, LocatedError> {
     let mut accounts = BTreeSet::new();
     for (index, spanned) in file.overdraft.iter().enumerate() {
         let given = spanned.get_ref();
@@ -258,14 +239,7 @@ fn parse_overdraft_accounts(text: &str, file: &MappingFile) -> Result<BTreeSet<A
             )
         };
         let account = AccountRef::parse(given).map_err(|error| invalid(error.to_string()))?;
-        let scheme = match &account {
-            AccountRef::Iban(_) => None,
-            AccountRef::Other { scheme, .. } => Some(scheme.as_str()),
-        };
-        if !patterns
-            .get(&scheme)
-            .is_some_and(|it| matches_any_prefix(it, String::new(), account.id()))
-        {
+        if rules.own_rule(&account).is_none() {
             return Err(invalid(
                 "does not match any [[own]] rule; write it as an IBAN or SCHEME:ID".to_owned(),
             ));
@@ -273,18 +247,6 @@ fn parse_overdraft_accounts(text: &str, file: &MappingFile) -> Result<BTreeSet<A
         accounts.insert(account);
     }
     Ok(accounts)
-}
-
-/// Like [`matches_prefix`] for many patterns, of which it follows only those that start with `matched`.
-fn matches_any_prefix(patterns: &BTreeSet<String>, matched: String, rest: &str) -> bool {
-    let Some(first) = patterns.range::<String, _>(&matched..).next() else {
-        return false;
-    };
-    let mut letters = rest.chars();
-    let next = letters.next().filter(|_| first.starts_with(&matched));
-    let continues_with =
-        |letter| matches_any_prefix(patterns, format!("{matched}{letter}"), letters.as_str());
-    *first == matched || next.is_some_and(|it| continues_with('?') || it != '?' && continues_with(it))
 }
 
 fn line_at(text: &str, offset: usize) -> u64 {

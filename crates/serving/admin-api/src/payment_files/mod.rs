@@ -83,8 +83,7 @@ fn payment_mapping(stored: auth::StoredMapping) -> PaymentMapping {
 
 /// The stored mapping, if there is one, with the bank's time zone.
 pub(crate) fn stored_mapping(state: &ApiState) -> Result<Option<Mapping>, ApiError> {
-    let stored = state.gateway.mapping_for_import()?;
-    let mapping = stored.map(|stored| Mapping::parse(&stored.text, MAPPING_NAME));
+    let mapping = state.gateway.parsed_mapping()?;
     let mut mapping = mapping.transpose().map_err(|error| ApiError::from(&error))?;
     if let (Some(mapping), Some(name)) = (&mut mapping, state.gateway.time_zone()?.name) {
         mapping.set_time_zone(&name).map_err(|_| ApiError::Internal)?;

@@ -14,7 +14,7 @@ use evidence::record::SubjectKind;
 use ledger::{Account, AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::replay::StepResult;
 use node::{Node, ReadError, RequestBody, SubmitError, run_query};
-use payments::{AccountKind, AccountNumber, AccountRef, Agent, Mapping, NumberState, account_names};
+use payments::{AccountKind, AccountNumber, AccountRef, Agent, NumberState, account_names};
 use records::{ACCOUNT_NUMBERS_SINCE, Collection, NumberEntry};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -158,9 +158,7 @@ impl Gateway {
         if !self.node.is_approval_enabled() {
             return Ok(None);
         }
-        let mapping = self
-            .mapping_for_import()?
-            .map(|it| Mapping::parse(&it.text, "mapping"));
+        let mapping = self.parsed_mapping()?;
         if mapping.is_none_or(|parsed| parsed.is_ok_and(|it| it.is_own(number))) {
             return Ok(None);
         }
@@ -298,13 +296,13 @@ impl Gateway {
             .authorizer
             .permissions(&self.node.access(), request.caller, &CREATE_TRANSFERS, None)
             .is_ok();
-        let stored = match may_pay {
-            true => self.mapping_for_import()?,
-            false => self.visible_mapping(request)?.into_inner(),
-        };
-        let mapping = stored
-            .map(|it| Mapping::parse(&it.text, "mapping").map_err(|_| AuthError::Internal))
-            .transpose()?;
+        if !may_pay {
+            self.visible_mapping(request)?;
+        }
+        let mapping = self
+            .parsed_mapping()?
+            .transpose()
+            .map_err(|_| AuthError::Internal)?;
         let holders = self
             .accounts_with_number(request, &number.account.to_string())
             .await?;

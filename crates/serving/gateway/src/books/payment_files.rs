@@ -10,10 +10,12 @@ use boxed_async::boxed;
 use controls::contract::ChangeKind;
 use ledger::{ActorId, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferId};
 use node::{Node, ReadError};
+use payments::{Mapping, PaymentsError};
 use records::{Collection, Document, PutDocument};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
+use std::sync::PoisonError;
 
 pub(super) const MAPPING_KEY: u128 = 0;
 const NEEDS_ALL_ACCOUNTS: &str = "the mapping concerns every account, but your policies cover only some";
@@ -156,6 +158,24 @@ impl Gateway {
         Ok(Some(StoredMapping {
             text: text.map_err(|_| ReadError::HistoryUnreadable)?,
             changed_at: document.timestamp,
+        }))
+    }
+
+    /// Like [`Self::mapping_for_import`], parsed. Each version is parsed once, because that takes far more memory than its text.
+    ///
+    /// # Errors
+    /// The inner error says why this release cannot read the mapping.
+    pub fn parsed_mapping(&self) -> Result<Option<Result<Mapping, PaymentsError>>, AuthError> {
+        let mut cached = self.parsed_mapping.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((changed_at, mapping)) = &*cached
+            && Some(*changed_at) == self.mapping_changed_at()
+        {
+            return Ok(Some(Ok(mapping.clone())));
+        }
+        Ok(self.mapping_for_import()?.map(|stored| {
+            let mapping = budget::outside_request(|| Mapping::parse(&stored.text, "mapping"))?;
+            *cached = Some((stored.changed_at, mapping.clone()));
+            Ok(mapping)
         }))
     }
 

@@ -1,28 +1,7 @@
 //! Keeps lists with millions of elements small, and within the memory budget of the request.
 
-use budget::Refusal;
+pub(crate) use budget::list::{collect, extend, push};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-/// Appends to a list that grows with the input. A full list grows by a quarter, once the budget allows its copy.
-pub(crate) fn push<T>(list: &mut Vec<T>, value: T) -> Result<(), Refusal> {
-    if list.len() == list.capacity() {
-        let more = list.len() / 4 + 1;
-        budget::reserve((list.len() + more) * size_of::<T>())?;
-        list.reserve_exact(more);
-    }
-    list.push(value);
-    budget::checkpoint()
-}
-
-pub(crate) fn extend<T>(list: &mut Vec<T>, values: impl IntoIterator<Item = T>) -> Result<(), Refusal> {
-    values.into_iter().try_for_each(|value| push(list, value))
-}
-
-pub(crate) fn collect<T>(values: impl IntoIterator<Item = T>) -> Result<Vec<T>, Refusal> {
-    let mut list = Vec::new();
-    extend(&mut list, values)?;
-    Ok(list)
-}
 
 /// A list of texts in one allocation. It serializes like a `Vec<String>`.
 ///

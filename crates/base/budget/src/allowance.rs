@@ -2,7 +2,7 @@
 
 use crate::{Budget, Class, Refusal, Reservation};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 /// A request is small up to this size. A large one reserves in multiples of it.
@@ -27,6 +27,16 @@ pub enum Phase {
 #[derive(Clone, Debug)]
 pub struct Allowance(Arc<Request>);
 
+/// Refers to an [`Allowance`] without keeping its memory reserved.
+#[derive(Debug)]
+pub struct WeakAllowance(Weak<Request>);
+
+impl WeakAllowance {
+    pub fn upgrade(&self) -> Option<Allowance> {
+        self.0.upgrade().map(Allowance)
+    }
+}
+
 #[derive(Debug)]
 struct Request {
     budget: &'static Budget,
@@ -45,6 +55,7 @@ struct Held {
     small: Reservation,
     large: Reservation,
     waiting_since: Option<Instant>,
+    waiting_for_view_since: Option<Instant>,
     /// What the request keeps even while it uses less, because other threads hold its data.
     floor_bytes: u64,
 }
@@ -105,9 +116,14 @@ impl Allowance {
                 small: budget.small_pool(class).empty_reservation(),
                 large: budget.large_pool(class).empty_reservation(),
                 waiting_since: None,
+                waiting_for_view_since: None,
                 floor_bytes: 0,
             }),
         }))
+    }
+
+    pub fn downgrade(&self) -> WeakAllowance {
+        WeakAllowance(Arc::downgrade(&self.0))
     }
 
     /// Only the first call has an effect.
@@ -223,9 +239,32 @@ impl Allowance {
             // Memory that is already allocated counts against the other requests.
             held.large.try_grow(used, u64::MAX);
         }
+        let since = *held.waiting_since.get_or_insert_with(Instant::now);
+        self.keep_waiting(&held, since, refusal).map(|()| false)
+    }
+
+    /// Permits a view of the whole state until the result is dropped. If there is none, try again after [`RETRY_INTERVAL`].
+    ///
+    /// # Errors
+    /// Fails if the request has waited long enough.
+    pub fn try_open_view(&self) -> Result<Option<Reservation>, Refusal> {
+        let mut held = self.0.held();
+        let permit = self.0.budget.try_open_view(held.large.is_borrower);
+        match permit {
+            Some(_) => held.waiting_for_view_since = None,
+            None => {
+                let since = *held.waiting_for_view_since.get_or_insert_with(Instant::now);
+                self.keep_waiting(&held, since, Refusal::Busy)?;
+            }
+        }
+        Ok(permit)
+    }
+
+    fn keep_waiting(&self, held: &Held, since: Instant, refusal: Refusal) -> Result<(), Refusal> {
         let now = Instant::now();
-        let waited = now - *held.waiting_since.get_or_insert(now);
-        let has_time = request
+        let waited = now - since;
+        let has_time = self
+            .0
             .deadline
             .get()
             .map_or(waited < WAIT_WITHOUT_DEADLINE_MAX, |it| now < *it);
@@ -237,7 +276,7 @@ impl Allowance {
                 (false, Phase::Changing) => true,
             };
         match refusal {
-            Refusal::Busy if may_wait => Ok(false),
+            Refusal::Busy if may_wait => Ok(()),
             _ => Err(self.refuse(refusal)),
         }
     }

@@ -13,7 +13,7 @@ static TOTAL_BYTES: AtomicI64 = AtomicI64::new(0);
 
 thread_local! {
     static UNPUBLISHED_BYTES: Cell<i64> = const { Cell::new(PUBLISH_NEXT) };
-static ON_EXIT: PublishOnExit = const { PublishOnExit };
+    static ON_EXIT: PublishOnExit = const { PublishOnExit };
     static PUBLISHED_BYTES: Cell<i64> = const { Cell::new(0) };
 }
 

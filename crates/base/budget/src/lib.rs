@@ -5,7 +5,9 @@
 //! command line and during replay, both do nothing.
 
 mod allowance;
+mod headroom;
 pub mod heap;
+pub mod list;
 mod pools;
 pub mod resident;
 mod scope;
@@ -13,7 +15,8 @@ mod shares;
 #[cfg(test)]
 mod tests;
 
-pub use allowance::{Allowance, Phase, RETRY_INTERVAL};
+pub use allowance::{Allowance, Phase, RETRY_INTERVAL, WeakAllowance};
+pub use headroom::{Fullness, Occupant};
 pub use pools::{Budget, Class, Pool, Reservation, cache_bytes};
 pub use scope::{begin_changes, checkpoint, exempt, inherit, outside_request, pause, reserve};
 pub use shares::{LIMIT_BYTES_MIN, Shares};

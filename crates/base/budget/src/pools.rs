@@ -40,10 +40,12 @@ impl Pool {
     }
 
     pub fn try_reserve(&'static self, bytes: u64) -> Option<Reservation> {
+        self.try_reserve_within(bytes, self.capacity_bytes)
+    }
+
+    pub(crate) fn try_reserve_within(&'static self, bytes: u64, pool_bytes_max: u64) -> Option<Reservation> {
         let mut reservation = self.empty_reservation();
-        reservation
-            .try_grow(bytes, self.capacity_bytes)
-            .then_some(reservation)
+        reservation.try_grow(bytes, pool_bytes_max).then_some(reservation)
     }
 
     pub(crate) fn empty_reservation(&'static self) -> Reservation {
@@ -126,6 +128,9 @@ pub struct Budget {
     pub state_bytes: AtomicU64,
     small: [Pool; 2],
     large: [Pool; 2],
+    /// These count open views and occupants, not bytes.
+    pub(crate) views: Pool,
+    pub(crate) slots: [Pool; 3],
     /// The part of the heap that belongs to large requests.
     pub(crate) measured_bytes: AtomicI64,
     pub(crate) refusals: AtomicU64,
@@ -143,6 +148,8 @@ impl Budget {
                 Pool::new("payments", shares.payments),
                 Pool::new("requests", shares.requests),
             ],
+            views: Pool::new("views", u64::MAX),
+            slots: [const { Pool::new("slots", u64::MAX) }; 3],
             measured_bytes: AtomicI64::new(0),
             refusals: AtomicU64::new(0),
             overhead_bytes: AtomicU64::new(0),

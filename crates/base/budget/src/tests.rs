@@ -1,4 +1,5 @@
 use crate::*;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 const MIB: u64 = 1 << 20;
@@ -93,4 +94,30 @@ fn work_ends_with_its_caller_or_its_deadline_unless_it_has_begun_changes() {
         Ok(()),
         "nothing is refused outside a request"
     );
+}
+
+#[test]
+fn views_take_turns_once_another_copy_of_the_state_would_not_fit() {
+    let budget = budget();
+    let open = || read(budget).try_open_view().unwrap();
+    let views = [open().unwrap(), open().unwrap()];
+    budget.state_bytes.store(2_048 * MIB, Relaxed);
+    assert!(open().is_none());
+    drop(views);
+    assert!(open().is_some());
+}
+
+#[test]
+fn a_tight_heap_admits_a_fixed_number_of_each_kind() {
+    let tight: &Budget = Box::leak(Box::new(Budget::new(Shares::new(64 * MIB, 2))));
+    let fill =
+        |budget: &'static Budget, kind| Vec::from_iter((0..1_000).map_while(|_| budget.try_admit(kind)));
+    let slots = [
+        fill(tight, Occupant::Stream),
+        fill(tight, Occupant::Request(Class::Other)),
+        fill(budget(), Occupant::Stream),
+    ];
+    assert!(tight.try_admit(Occupant::Request(Class::Payment)).is_some());
+    assert_eq!(slots.map(|it| it.len()), [128, 128, 1_000]);
+    assert!(tight.try_admit(Occupant::Stream).is_some());
 }

@@ -79,11 +79,14 @@ impl Service {
             return Ok(totals);
         }
         let view = self.node.ledger_view().await?;
-        let existing = view
-            .snapshot
-            .accounts()
-            .take_while(|account| account.timestamp <= at);
-        let mut accounts: Vec<Account> = existing.copied().collect();
+        let mut accounts: Vec<Account> = node::run_query(move || {
+            let existing = view
+                .snapshot
+                .accounts()
+                .take_while(|account| account.timestamp <= at);
+            Ok(budget::list::collect(existing.copied())?)
+        })
+        .await?;
         for (first, chunk) in (0..)
             .step_by(ACCOUNTS_PER_READ)
             .zip(accounts.chunks_mut(ACCOUNTS_PER_READ))

@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 /// Bounds the size of a journal entry, and the time for which it occupies the sequencer.
 pub const FINDINGS_PER_COMMAND: usize = 256;
+/// A page of items is recorded in parts whose evidence has about this size.
+const EVIDENCE_BYTES_PER_PART: usize = 8 << 20;
 
 type Item = (Target, Option<Transfer>, Vec<u8>);
 
@@ -171,18 +173,25 @@ impl Service {
     }
 
     async fn rescreen(&self, screener: &Arc<Screener>, items: Vec<Item>) -> Result<(), ComplianceError> {
-        let searcher = screener.clone();
-        let flagged = compute(move || {
-            let mut search = searcher.start();
-            for (target, transfer, json) in items {
-                search.screen_whole(target, transfer.as_ref(), &json);
+        let mut items = items.into_iter();
+        while items.len() > 0 {
+            let searcher = screener.clone();
+            let search = compute(move || {
+                let mut search = searcher.start();
+                while search.evidence_bytes < EVIDENCE_BYTES_PER_PART
+                    && let Some((target, transfer, json)) = items.next()
+                {
+                    search.screen_whole(target, transfer.as_ref(), &json);
+                }
+                (search.flagged, items)
+            });
+            let flagged;
+            (flagged, items) = search.await?;
+            let findings = screener.findings(&self.node, String::new(), flagged, 0);
+            for findings in findings.await?.chunks(FINDINGS_PER_COMMAND) {
+                self.submit(ComplianceAction::Record(findings.to_vec()), Vec::new())
+                    .await?;
             }
-            search.flagged
-        });
-        let findings = screener.findings(&self.node, String::new(), flagged.await?);
-        for findings in findings.await?.chunks(FINDINGS_PER_COMMAND) {
-            self.submit(ComplianceAction::Record(findings.to_vec()), Vec::new())
-                .await?;
         }
         Ok(())
     }

@@ -34,7 +34,7 @@ impl EntryKind {
 }
 
 /// One name of an entry.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ListedName {
     /// The name as published, with its white space collapsed.
     pub text: String,

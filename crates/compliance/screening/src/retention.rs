@@ -1,29 +1,51 @@
 //! Keeps the names in force that a new edition has removed. They are stored as further entries after the edition's own.
 
 use crate::{Entry, List};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::hash::Hash;
 
 impl List {
     /// The entries whose dates of birth would dismiss more namesakes in `successor`.
     pub fn entries_redated_by(&self, successor: &Self) -> Vec<Entry> {
-        let mut dates_by_name = HashMap::<String, Vec<&[String]>>::new();
-        for entry in &successor.entries {
+        // The positions of the entries that have a name, and of those that have a date or none.
+        let mut by_name = HashMap::<String, BTreeSet<usize>>::new();
+        let mut by_date = HashMap::<Option<&String>, BTreeSet<usize>>::new();
+        for (position, entry) in successor.entries.iter().enumerate() {
             for name in &entry.names {
-                dates_by_name
+                by_name
                     .entry(name.describe(entry.kind))
                     .or_default()
-                    .push(&entry.details.dates_of_birth);
+                    .insert(position);
+            }
+            let dates = &entry.details.dates_of_birth;
+            for date in dates.iter().map(Some).chain(dates.is_empty().then_some(None)) {
+                by_date.entry(date).or_default().insert(position);
             }
         }
+        let nobody = BTreeSet::new();
+        let undated = by_date.get(&None).unwrap_or(&nobody);
+        by_name.retain(|_, namesakes| namesakes.is_disjoint(undated));
         let is_redated = |entry: &&Entry| {
-            let old = &entry.details.dates_of_birth;
-            let covers =
-                |new: &&[String]| new.is_empty() || !old.is_empty() && old.iter().all(|it| new.contains(it));
+            let dates = entry.details.dates_of_birth.iter();
+            let with_each_date: Vec<_> = dates
+                .map(|it| by_date.get(&Some(it)).unwrap_or(&nobody))
+                .collect();
+            let rarest = with_each_date
+                .iter()
+                .copied()
+                .min_by_key(|it| it.len())
+                .unwrap_or(&nobody);
+            let mut verdicts = HashMap::new();
+            let mut covers = |position: &usize| {
+                *verdicts
+                    .entry(*position)
+                    .or_insert_with(|| with_each_date.iter().all(|it| it.contains(position)))
+            };
             entry
                 .names
                 .iter()
-                .filter_map(|it| dates_by_name.get(&it.describe(entry.kind)))
-                .any(|dates| !dates.iter().any(covers))
+                .filter_map(|it| by_name.get(&it.describe(entry.kind)))
+                .any(|namesakes| !namesakes.intersection(rarest).any(&mut covers))
         };
         self.entries.iter().filter(is_redated).cloned().collect()
     }
@@ -78,7 +100,8 @@ impl List {
     }
 }
 
-fn add_missing<T: PartialEq>(values: &mut Vec<T>, mut more: Vec<T>) {
-    more.retain(|it| !values.contains(it));
+fn add_missing<T: Eq + Hash>(values: &mut Vec<T>, mut more: Vec<T>) {
+    let known: HashSet<_> = values.iter().collect();
+    more.retain(|it| !known.contains(it));
     values.extend(more);
 }

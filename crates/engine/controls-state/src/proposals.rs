@@ -213,6 +213,20 @@ impl Controls {
         usable.find(|it| it.request.content == content).map(|it| it.id)
     }
 
+    /// Whether the transfer belongs to an approved payment file or deferred request that may still be booked.
+    #[must_use]
+    pub fn has_approved(&self, id: ledger::TransferId, now: TimestampNs) -> bool {
+        let proposal = self.approved_payments.get(&id).and_then(|it| self.proposal(it.0));
+        proposal.is_some_and(|it| it.is_payable(now))
+    }
+
+    /// Whether a request of exactly these transfers waits for an approver or for a review.
+    #[must_use]
+    pub fn is_waiting(&self, transfers: &[ledger::Transfer], now: TimestampNs) -> bool {
+        self.proposals()
+            .any(|it| it.stored_transfers() == transfers && it.status(now) == ProposalStatus::Pending)
+    }
+
     /// The last number that a proposal has had.
     #[must_use]
     pub fn last_proposal_id(&self) -> u64 {

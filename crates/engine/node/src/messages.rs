@@ -263,6 +263,13 @@ pub enum ReadError {
     NotAcrossShards(#[from] NotAcrossShards),
 }
 
+/// The request remembers the reason.
+impl From<budget::Refusal> for ReadError {
+    fn from(_: budget::Refusal) -> Self {
+        Self::Unavailable
+    }
+}
+
 /// An account with its decrypted metadata.
 #[derive(Clone, Debug)]
 pub struct AccountView {

@@ -6,7 +6,7 @@
 use crate::{Priority, ReadError};
 use budget::{Allowance, Class};
 use std::sync::LazyLock;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
 
 /// Tokio's default.
@@ -20,6 +20,9 @@ static PAYMENT_LOOKUPS: LazyLock<Runtime> =
     LazyLock::new(|| pool("api", Priority::Critical, 2 * few_threads()));
 /// An archive that hangs must not hold up the lookups.
 static BLOCK_READS: LazyLock<Runtime> = LazyLock::new(|| pool("api", Priority::Critical, few_threads()));
+
+/// A search of the audit trail makes reads of the other kinds.
+static AUDIT_READS: LazyLock<Runtime> = LazyLock::new(|| pool("api", Priority::Critical, few_threads()));
 
 fn few_threads() -> usize {
     8 + 2 * std::thread::available_parallelism().map_or(2, usize::from)
@@ -53,14 +56,25 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 }
 
 /// Runs a read of the journal.
-///
-/// # Errors
-/// The error of `work`.
-pub async fn read_blocks<T: Send + 'static>(
+pub(crate) async fn read_blocks<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, ReadError> {
     run_on(
         (queuing_class() == Some(Class::Other)).then(|| &*BLOCK_READS),
+        work,
+    )
+    .await
+}
+
+/// Runs a read of the audit trail.
+///
+/// # Errors
+/// The error of `work`.
+pub async fn read_audit_trail<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
+) -> Result<T, ReadError> {
+    run_on(
+        (queuing_class() == Some(Class::Other)).then(|| &*AUDIT_READS),
         work,
     )
     .await
@@ -108,7 +122,14 @@ async fn run_on<T: Send + 'static>(
 /// Takes a boxed job, because Tokio's task code is compiled again for each type of closure.
 fn spawn(pool: Option<&Runtime>, job: Box<dyn FnOnce() + Send>) {
     match pool {
-        Some(pool) => pool.spawn_blocking(job),
+        Some(pool) => {
+            // The pools have no timers or sockets.
+            let caller = Handle::try_current().ok();
+            pool.spawn_blocking(move || {
+                let _drivers = caller.as_ref().map(Handle::enter);
+                job();
+            })
+        }
         None => tokio::task::spawn_blocking(job),
     };
 }

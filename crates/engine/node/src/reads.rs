@@ -63,6 +63,7 @@ pub struct LedgerView {
     pub timestamp: TimestampNs,
     /// Balances of every account.
     pub snapshot: Snapshot,
+    pub(crate) _permit: Option<budget::Reservation>,
 }
 
 impl LedgerView {
@@ -175,6 +176,7 @@ impl StateRead {
                     height: state_height,
                     timestamp: ledger.last_timestamp(),
                     snapshot: ledger.snapshot(),
+                    _permit: None,
                 };
                 return (DeferredReply::Snapshot(Box::new(view), sender), state_height);
             }

@@ -4,9 +4,9 @@
 //! and the messages of other shards are therefore never refused.
 
 use crate::RequestBody;
-use budget::Budget;
-use controls::Content;
-use ledger::{Archive, ArchiveFault, Transfer, TransferFlags};
+use budget::{Budget, Fullness};
+use controls::compliance::{Compliance, Finding};
+use ledger::{Archive, ArchiveFault, TransferFlags};
 use records::Collection;
 use state::State;
 use std::sync::atomic::Ordering::Relaxed;
@@ -15,6 +15,8 @@ use std::sync::atomic::Ordering::Relaxed;
 const ACCOUNT_BYTES: usize = 352;
 const OPEN_TRANSFER_BYTES: usize = 512;
 const DOCUMENT_BYTES: usize = 512;
+/// A snapshot copies each text.
+const TEXT_COPIES: usize = 2;
 
 /// A problem is reported from this percentage on.
 pub(crate) const WARNING_PERCENT: u64 = 80;
@@ -31,8 +33,10 @@ impl StateSize {
         let fixed_bytes = ledger.accounts_len() as usize * ACCOUNT_BYTES
             + (ledger.open_pendings() + ledger.scheduled_len()) * OPEN_TRANSFER_BYTES
             + records.document_count() * DOCUMENT_BYTES;
-        let text_bytes = ledger.scheduled_metadata_bytes() + records.document_bytes();
-        self.set((fixed_bytes + 2 * text_bytes) as u64);
+        let text_bytes = ledger.scheduled_metadata_bytes()
+            + records.document_bytes()
+            + state.controls().compliance().open_evidence_bytes();
+        self.set((fixed_bytes + TEXT_COPIES * text_bytes) as u64);
     }
 
     fn set(&mut self, bytes: u64) {
@@ -51,22 +55,25 @@ impl Drop for StateSize {
     }
 }
 
-/// With shards, approved transfers are booked by a request of their own.
-fn is_approved(state: &State, transfers: &[Transfer]) -> bool {
-    let mut payable = state
-        .controls()
-        .proposals()
-        .filter(|it| it.is_payable(state.last_timestamp()));
-    payable.any(|it| matches!(&it.request.content, Content::Transfers { events, .. } if events.events.windows(transfers.len()).any(|it| it == transfers)))
+/// Whether each of the findings can open a case: below the cap of cases, and while their evidence fits into memory.
+#[must_use]
+pub fn has_room_for_cases(compliance: &Compliance, findings: &[Finding]) -> bool {
+    let new = findings.iter().filter(|it| it.opens_case());
+    let new_bytes: usize = new.filter_map(|it| it.evidence.as_ref()).map(String::len).sum();
+    compliance.has_room_for(findings)
+        && (new_bytes == 0
+            || (TEXT_COPIES * (compliance.open_evidence_bytes() + new_bytes)) as u64
+                <= Budget::of_process().shares.state)
 }
 
-/// Whether a request has a new id, or a longer label, that would stay in memory. A retry has none.
+/// Whether a request has a new id, or a longer label, that would stay in memory. A retry has none. Since labels and the
+/// mapping keep their earlier versions, they cannot change once the state is exhausted.
 pub(crate) fn would_grow(
     state: &State,
     history: &impl Archive,
     body: &RequestBody,
 ) -> Result<bool, ArchiveFault> {
-    let ledger = state.ledger();
+    let (ledger, controls, now) = (state.ledger(), state.controls(), state.last_timestamp());
     Ok(match body {
         RequestBody::CreateAccounts(accounts) => {
             accounts.events.iter().any(|it| ledger.account(it.id).is_none())
@@ -77,8 +84,9 @@ pub(crate) fn would_grow(
                     .flags
                     .intersects(TransferFlags::PENDING | TransferFlags::SCHEDULED)
                     && !ledger.is_used(history, transfer.id)?
+                    && !controls.has_approved(transfer.id, now)
                 {
-                    return Ok(!is_approved(state, &transfers.events));
+                    return Ok(!controls.is_waiting(&transfers.events, now));
                 }
             }
             false
@@ -86,13 +94,16 @@ pub(crate) fn would_grow(
         // A replay writes its labels as ordinary documents.
         RequestBody::PutDocuments(_) if state.controls().recovery().is_replaying() => false,
         RequestBody::PutDocuments(documents) => documents.iter().any(|it| {
-            matches!(
-                it.collection,
-                Collection::AccountLabels | Collection::AccountNumbers
-            ) && state
-                .records()
-                .document(it.collection, it.key)
-                .is_none_or(|stored| stored.value.len() < it.value.len())
+            let stored = state.records().document(it.collection, it.key);
+            let is_longer = stored.is_none_or(|stored| stored.value.len() < it.value.len());
+            let adds_version = stored.is_some_and(|stored| stored.value != it.value)
+                && Budget::of_process().fullness() == Fullness::Exhausted;
+            match it.collection {
+                Collection::AccountNumbers => is_longer,
+                Collection::AccountLabels => is_longer || adds_version,
+                Collection::PaymentMapping => adds_version,
+                _ => false,
+            }
         }),
         RequestBody::Refund(_)
         | RequestBody::DescribeLedger(_)

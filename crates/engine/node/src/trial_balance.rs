@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 /// The totals of those of the accounts that are in the ledger.
 pub fn compute(view: &LedgerView, ledger: LedgerId, accounts: impl Iterator<Item = Account>) -> TrialBalance {
     from_lines(
-        view,
-        ledger,
+        empty(view, ledger),
         accounts.filter(|it| it.ledger == ledger).map(line_of),
     )
 }
@@ -22,12 +21,19 @@ pub fn line_of(account: Account) -> TrialBalanceLine {
     }
 }
 
+pub fn empty(view: &LedgerView, ledger: LedgerId) -> TrialBalance {
+    TrialBalance {
+        description: view.description(ledger),
+        height: view.height,
+        timestamp: view.timestamp,
+        totals: Balances::default(),
+        by_code: Vec::new(),
+        account_count: 0,
+    }
+}
+
 /// Adds up lines, of which several may have the same code.
-pub fn from_lines(
-    view: &LedgerView,
-    ledger: LedgerId,
-    lines: impl Iterator<Item = TrialBalanceLine>,
-) -> TrialBalance {
+pub fn from_lines(empty: TrialBalance, lines: impl Iterator<Item = TrialBalanceLine>) -> TrialBalance {
     let mut by_code = BTreeMap::new();
     let mut totals = Balances::default();
     let mut account_count = 0;
@@ -43,12 +49,10 @@ pub fn from_lines(
         add_balances(&mut totals, &part.balances);
     }
     TrialBalance {
-        description: view.description(ledger),
-        height: view.height,
-        timestamp: view.timestamp,
         totals,
         by_code: by_code.into_values().collect(),
         account_count,
+        ..empty
     }
 }
 
@@ -115,7 +119,7 @@ pub fn summarize(accounts: impl Iterator<Item = (LedgerId, Balances)>) -> (u64, 
 }
 
 /// Saturates at 128 bits, because a single account may already hold the maximum.
-fn add_balances(sum: &mut Balances, addend: &Balances) {
+pub(crate) fn add_balances(sum: &mut Balances, addend: &Balances) {
     let add = |sum: &mut Amount, addend: Amount| sum.0 = sum.0.saturating_add(addend.0);
     add(&mut sum.debits_pending, addend.debits_pending);
     add(&mut sum.debits_posted, addend.debits_posted);

@@ -4,21 +4,39 @@
 //! declares `#[macro_use] extern crate logs`, so no command can forget to escape them. They let line breaks
 //! and tabs through; a value that must stay on its line also goes through [`crate::escape_for_terminal`].
 
+use std::io::Write as _;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+static IGNORES_ERRORS: AtomicBool = AtomicBool::new(false);
+
 #[macro_export]
 macro_rules! print {
-    ($($argument:tt)*) => { std::print!("{}", $crate::printing::escaped(&format!($($argument)*))) };
+    ($($argument:tt)*) => { $crate::printing::write(&format!($($argument)*), "") };
 }
 
 #[macro_export]
 macro_rules! println {
-    () => { std::println!() };
-    ($($argument:tt)*) => { std::println!("{}", $crate::printing::escaped(&format!($($argument)*))) };
+    () => { $crate::printing::write("", "\n") };
+    ($($argument:tt)*) => { $crate::printing::write(&format!($($argument)*), "\n") };
 }
 
 #[macro_export]
 macro_rules! eprintln {
     () => { std::eprintln!() };
     ($($argument:tt)*) => { std::eprintln!("{}", $crate::printing::escaped(&format!($($argument)*))) };
+}
+
+/// From now on, standard output that cannot be written is dropped. It is for a process that serves.
+pub fn ignore_output_errors() {
+    IGNORES_ERRORS.store(true, Relaxed);
+}
+
+#[doc(hidden)]
+pub fn write(text: &str, end: &str) {
+    match IGNORES_ERRORS.load(Relaxed) {
+        true => drop(write!(std::io::stdout(), "{}{end}", escaped(text))),
+        false => std::print!("{}{end}", escaped(text)),
+    }
 }
 
 /// Writes every control character except line breaks and tabs as a JSON escape, so that JSON stays valid.

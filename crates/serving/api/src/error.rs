@@ -127,7 +127,7 @@ pub enum ApiError {
     #[error("storage is full; nothing was done, reads still work")]
     StorageFull { retry_after: Duration },
     #[error(
-        "the node's memory has no room for new accounts, labels, holds or scheduled transfers; nothing was done. Other payments still work"
+        "the node's memory has no room for new accounts, labels, holds, scheduled transfers or copies of other shards' accounts; nothing was done. Other payments still work"
     )]
     MemoryFull,
     /// The deadline passed before the request took effect.

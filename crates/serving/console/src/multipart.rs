@@ -1,6 +1,6 @@
 //! Forms that carry a file.
 
-use crate::params::Params;
+use crate::params::{FIELDS_MAX, Params};
 use crate::problem::Problem;
 use crate::visitor::{Visitor, json_body};
 use axum::extract::Request;
@@ -27,7 +27,7 @@ impl Upload {
                 multer::Error::StreamSizeExceeded { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "API-0004"),
                 _ => (StatusCode::BAD_REQUEST, "API-0001"),
             };
-            let document = json!({ "code": code, "detail": "expected a form with a file of at most 8 MiB" });
+            let document = json!({ "code": code, "detail": format!("expected a form with a file of at most 8 MiB, and at most {FIELDS_MAX} fields") });
             Problem { status, document }
         })
     }
@@ -42,7 +42,10 @@ impl Upload {
         let mut fields =
             Multipart::with_constraints(request.into_body().into_data_stream(), boundary, limits);
         let mut upload = Self::default();
-        while let Some(field) = fields.next_field().await? {
+        for _ in 0..=FIELDS_MAX {
+            let Some(field) = fields.next_field().await? else {
+                return Ok(upload);
+            };
             match field.name().unwrap_or_default().to_owned() {
                 name if name == "file" => {
                     upload.file_name = field.file_name().unwrap_or_default().to_owned();
@@ -51,7 +54,9 @@ impl Upload {
                 name => upload.fields.push(name, field.text().await?),
             }
         }
-        Ok(upload)
+        Err(multer::Error::StreamSizeExceeded {
+            limit: FIELDS_MAX as u64,
+        })
     }
 
     /// Posts the file to the API.

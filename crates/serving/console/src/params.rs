@@ -1,8 +1,12 @@
 //! The fields of a submitted form or a query string, and the encoding of URLs.
 
 use axum::body::Bytes;
-use axum::extract::rejection::BytesRejection;
 use axum::extract::{FromRequest, Request};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+
+/// No page has a form with nearly as many fields.
+pub(crate) const FIELDS_MAX: usize = 5_000;
 
 /// The query string of a `GET` request, or the URL-encoded body of any other. It must be a handler's last
 /// argument.
@@ -11,7 +15,12 @@ pub(crate) struct Params(Vec<(String, String)>);
 
 impl Params {
     pub(crate) fn parse(encoded: &[u8]) -> Self {
-        Self(form_urlencoded::parse(encoded).into_owned().collect())
+        Self(
+            form_urlencoded::parse(encoded)
+                .into_owned()
+                .take(FIELDS_MAX)
+                .collect(),
+        )
     }
 
     /// The first value of a field without surrounding spaces, or `""`.
@@ -41,13 +50,20 @@ impl Params {
 }
 
 impl<S: Send + Sync> FromRequest<S> for Params {
-    type Rejection = BytesRejection;
+    type Rejection = Response;
 
-    async fn from_request(request: Request, state: &S) -> Result<Self, BytesRejection> {
-        if request.method().is_safe() {
-            return Ok(Self::parse(request.uri().query().unwrap_or_default().as_bytes()));
+    async fn from_request(request: Request, state: &S) -> Result<Self, Response> {
+        let encoded = match request.method().is_safe() {
+            true => Bytes::copy_from_slice(request.uri().query().unwrap_or_default().as_bytes()),
+            false => Bytes::from_request(request, state)
+                .await
+                .map_err(|it| it.into_response())?,
+        };
+        if form_urlencoded::parse(&encoded).nth(FIELDS_MAX).is_some() {
+            let reason = format!("the form has more than {FIELDS_MAX} fields");
+            return Err((StatusCode::PAYLOAD_TOO_LARGE, reason).into_response());
         }
-        Ok(Self::parse(&Bytes::from_request(request, state).await?))
+        Ok(Self::parse(&encoded))
     }
 }
 

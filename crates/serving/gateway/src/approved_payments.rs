@@ -61,7 +61,7 @@ impl Gateway {
         let access = self.node.access();
         let maker = access.actor(ActorId(proposal.maker.into()));
         let sender = maker.map(|it| it.name.clone()).unwrap_or_default();
-        let screened = self.compliance.screen(subjects, sender, deadline).await;
+        let screened = self.compliance.screen(subjects, sender, deadline).await?;
         Ok(screened.map(|(screened, _)| screened))
     }
 }

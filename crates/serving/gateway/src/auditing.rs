@@ -416,7 +416,6 @@ impl Gateway {
         let (runtime, deadline) = (tokio::runtime::Handle::current(), request.deadline);
         let page = self
             .with_trail(request, move |trail| {
-                let _timers = runtime.enter();
                 trail.search(&query, |record, subject| {
                     let implied = tokio::time::timeout_at(deadline.into(), resolver.implies(record, subject));
                     runtime
@@ -453,7 +452,7 @@ impl Gateway {
         call: impl FnOnce(&Trail) -> Result<T, AuditError> + Send + 'static,
     ) -> Result<T, AuthError> {
         let trail = self.trail.clone();
-        let task = node::read_blocks(move || Ok(call(&trail)));
+        let task = node::read_audit_trail(move || Ok(call(&trail)));
         self.await_read(request.deadline, async {
             task.await
                 .map_err(|_| AuthError::Internal)?

@@ -201,7 +201,7 @@ impl Gateway {
             .compliance
             .screen(subjects, sender.to_owned(), request.deadline);
         let screened = tokio::time::timeout_at(request.deadline.into(), screened).await;
-        let (screened, named) = screened.map_err(|_| AuthError::DeadlineExceeded)?.unzip();
+        let (screened, named) = screened.map_err(|_| AuthError::DeadlineExceeded)??.unzip();
         Ok((screened, named.unwrap_or_default()))
     }
 
@@ -263,7 +263,7 @@ impl Gateway {
                 }
             }
             // Without room, the hits have no case until the approval screens the transfers again.
-            if !findings.is_empty() && controls.compliance().has_room_for(&findings) {
+            if !findings.is_empty() && node::has_room_for_cases(controls.compliance(), &findings) {
                 let action = controls::Action::Compliance(ComplianceAction::Record(findings));
                 self.act_as_system(request, action).await?;
             }

@@ -123,6 +123,9 @@ impl DirectoryState {
 /// Runs the command. Returns false if the ledger does not balance or verify.
 pub fn run(args: &UpArgs) -> Result<bool> {
     let config = options::configuration(args)?;
+    if !args.once {
+        logs::printing::ignore_output_errors();
+    }
     let directory = config.node.directory.as_path();
     let log = service::log::start(&config.log, "node")?;
     let state = DirectoryState::inspect(directory)?;

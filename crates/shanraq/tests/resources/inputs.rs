@@ -16,7 +16,7 @@ const FIRST_SCHEDULED: u128 = 2 << 40;
 /// Transactions whose legs all inherit one long text.
 const PAYOUT: u128 = 3 << 40;
 const HOLD: u128 = 4 << 40;
-const MAPPING: &str = "[bank]\nname = 'Tulpar Bank'\n[[currency]]\ncode = 'EUR'\n[[own]]\niban_prefix = 'KZ??998'\ncode = 2010\nopened_by_payments = true\n";
+pub const MAPPING: &str = "[bank]\nname = 'Tulpar Bank'\n[[currency]]\ncode = 'EUR'\n[[own]]\niban_prefix = 'KZ??998'\ncode = 2010\nopened_by_payments = true\n";
 
 pub fn longest_metadata() -> Value {
     json!({ "description": "d".repeat(4_000) })
@@ -27,6 +27,19 @@ pub fn sanctions_list(names: usize) -> String {
         .map(|it| format!("Vantrek{it} Trading and Shipping {it}\n"))
         .collect();
     format!("name\n{rows}")
+}
+
+pub fn policies(count: usize, terms: usize) -> String {
+    let policy = |number: usize| {
+        let terms: Vec<_> = (0..terms)
+            .map(|it| format!("context.amount == {}", 100 * number + it))
+            .collect();
+        format!(
+            "forbid (principal in Role::\"teller\", action in Action::\"post\", resource) when {{ {} }};\n",
+            terms.join(" || ")
+        )
+    };
+    (0..count).map(policy).collect()
 }
 
 pub struct Inputs {
@@ -131,10 +144,14 @@ impl Inputs {
     }
 
     fn payout(&self, id: u128) -> Value {
+        self.payout_to(id, self.items - 1)
+    }
+
+    pub fn payout_to(&self, id: u128, payees: usize) -> Value {
         let posting = |account: u128, side: &str, amount: usize| json!({ "account_id": account.to_string(), "ledger": LEDGER, "side": side, "amount": amount.to_string() });
-        let postings = [posting(PAYER, "debit", self.items - 1)]
+        let postings = [posting(PAYER, "debit", payees)]
             .into_iter()
-            .chain(self.payees().map(|id| posting(id, "credit", 1)));
+            .chain(self.payees().take(payees).map(|id| posting(id, "credit", 1)));
         json!({ "id": id.to_string(), "code": 3, "postings": Value::from_iter(postings), "metadata": longest_metadata() })
     }
 
@@ -145,7 +162,7 @@ impl Inputs {
             "getPayment" | "getTransfer" | "proveTransfer" | "refundTransfer" | "reverseTransfer" => {
                 self.payout_leg.clone()
             }
-            "getCustomer" => "7".to_owned(),
+            "getCustomer" | "freezeCustomer" | "unfreezeCustomer" => "7".to_owned(),
             "getTransaction" | "reverseTransaction" => PAYOUT.to_string(),
             "refundTransaction" => (PAYOUT + 1).to_string(),
             "captureTransaction" => HOLD.to_string(),
@@ -196,25 +213,25 @@ impl Inputs {
             "screenName" => json!({ "name": "Orlo Vantrek ".repeat(self.items / 26) }),
             "previewTransfer" => transfer(self.new_ids(1).start),
             "runBacktest" => json!({}),
+            "setPolicies" => json!({ "policies": policies(self.items / 9, 40) }),
+            "setChartOfAccounts" => {
+                let account = |code: u128| json!({ "code": code as u16, "name": "n".repeat(128), "account_type": "asset" });
+                json!({ "accounts": list(1..1 + self.items.min(1_000) as u128, account) })
+            }
+            "setPaymentMapping" => {
+                let own = |it: usize| format!("[[own]]\niban_prefix = 'DE??{it:08}'\ncode = 2010\n");
+                json!({ "mapping": MAPPING.to_owned() + &String::from_iter((0..2 * self.items).map(own)) })
+            }
+            "placeLegalHold" => {
+                let accounts = Value::from_iter(self.payees().take(1_000).map(|id| id.to_string()));
+                json!({ "name": format!("hold-{}", self.new_ids(1).start), "reason": "r".repeat(1_000), "account_ids": accounts })
+            }
             "explainPolicy" => {
-                json!({ "name": "admin", "operation": "createTransfers", "policies": self.policies() })
+                json!({ "name": "admin", "operation": "createTransfers", "policies": policies(self.items / 9, 40) })
             }
             _ => return self.file(operation),
         };
         Some(body.to_string())
-    }
-
-    fn policies(&self) -> String {
-        let policy = |number: usize| {
-            let terms: Vec<_> = (0..40)
-                .map(|it| format!("context.amount == {}", 100 * number + it))
-                .collect();
-            format!(
-                "forbid (principal in Role::\"teller\", action in Action::\"post\", resource) when {{ {} }};\n",
-                terms.join(" || ")
-            )
-        };
-        (0..self.items / 9).map(policy).collect()
     }
 
     fn file(&self, operation: &str) -> Option<String> {
@@ -230,8 +247,7 @@ impl Inputs {
                         )
                     })
             }
-            // The indexes of twice as many names do not fit on two shards, and are refused.
-            "importSanctionsList" => sanctions_list(6 * self.items),
+            "importSanctionsList" => sanctions_list(12 * self.items),
             "reconcileStatements" => format!(
                 ":20:D\n:25:KZ989980000000009000\n:28C:1/1\n:60F:C260105EUR0,00\n{}:62F:C260105EUR{},00\n-\n",
                 rows(|it| format!(":61:260105C1,00NTRFNONREF\n:86:/EREF/E2E-{it}/\n")),

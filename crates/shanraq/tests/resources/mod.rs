@@ -1,7 +1,10 @@
 //! No permitted request, and no ordinary limit, ends a node.
 
+mod crowd;
 mod generated;
+mod growth;
 mod grpc;
+mod hits;
 mod inputs;
 mod operations;
 mod state;

@@ -1,5 +1,6 @@
 //! Calls every operation of the table from 64 callers at once, with every control on, while payments are booked.
 
+use super::crowd::Crowd;
 use super::generated::Specification;
 use super::inputs::Inputs;
 use super::{grpc, memory_setting, metric, take_peak_mib};
@@ -138,8 +139,8 @@ fn call_grpc(client: &Client, inputs: &Inputs, method: &str) -> Outcomes {
     })
 }
 
-/// `OPERATIONS` can name the operations to call.
-fn call_every_operation(limit_mib: u64, items: usize) {
+/// `OPERATIONS` can name the operations to call. `further_accounts` keep paying each other meanwhile.
+fn call_every_operation(limit_mib: u64, items: usize, further_accounts: u128) {
     let mut environment =
         Environment::start_with(Layout::Shards(2), Control::ALL, |_| memory_setting(limit_mib));
     let admin = environment.admin.clone();
@@ -148,6 +149,7 @@ fn call_every_operation(limit_mib: u64, items: usize) {
         Inputs::prepare(&environment, items),
         Specification(admin.get("/openapi.json")),
     );
+    let crowd = (further_accounts > 0).then(|| Crowd::start(&admin, further_accounts));
     let load = environment.start_load(1);
     let mut failures = Vec::new();
     let mut run = |name: &str, must_succeed: bool, calls: &dyn Fn() -> Outcomes| {
@@ -164,7 +166,10 @@ fn call_every_operation(limit_mib: u64, items: usize) {
         let has_failed = outcomes.iter().any(|(status, (_, detail))| {
             *status == 0 || *status == 500 && !detail.contains("was interrupted")
         });
-        if peak_mib > limit_mib || has_failed || must_succeed && outcomes.range(200..300).next().is_none() {
+        let is_accepted = outcomes.iter().any(|(status, (_, detail))| {
+            (200..300).contains(status) || detail.contains("a second person must approve")
+        });
+        if peak_mib > limit_mib || has_failed || must_succeed && !is_accepted {
             failures.push(line);
         }
     };
@@ -198,6 +203,9 @@ fn call_every_operation(limit_mib: u64, items: usize) {
         }
     }
     assert!(failures.is_empty(), "{failures:?}");
+    if let Some(crowd) = crowd {
+        crowd.stop();
+    }
     wait_until_released(&admin);
     environment.kill_and_restart();
     load.wait_for_more(1);
@@ -219,13 +227,19 @@ fn wait_until_released(client: &Client) {
 #[test]
 #[ignore = "keeps two cores busy for minutes"]
 fn every_operation_stays_within_a_small_budget() {
-    call_every_operation(512, 64);
+    call_every_operation(512, 64, 0);
 }
 
 #[test]
 #[ignore = "needs an optimized binary; run by `cargo xtask resources`"]
 fn manual_every_operation_stays_within_two_gibibytes() {
-    call_every_operation(2_048, 8_190);
+    call_every_operation(2_048, 8_190, 0);
+}
+
+#[test]
+#[ignore = "needs an optimized binary; run by `cargo xtask resources`"]
+fn manual_every_operation_stays_within_the_budget_of_a_nearly_full_state() {
+    call_every_operation(2_048, 64, 1_100_000);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use ledger::{TimestampNs, TransferId};
 use payment_view::StatedPayment;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Two seconds of 100,000 typical payments each.
+/// Two seconds of 100,000 typical payments each. A small node keeps less.
 const BYTES_MAX: usize = 160 << 20;
 /// Covers what a typical text needs besides its own bytes.
 const OVERHEAD_BYTES: usize = 400;
@@ -49,8 +49,9 @@ impl BookedTexts {
             .iter()
             .map(|it| it.stated.json().len() + OVERHEAD_BYTES)
             .sum();
+        let bytes_max = BYTES_MAX.min(budget::Budget::of_process().shares.monitoring as usize / 8);
         let mut queue = self.lock();
-        if !texts.is_empty() && queue.bytes + bytes <= BYTES_MAX {
+        if !texts.is_empty() && queue.bytes + bytes <= bytes_max {
             queue.bytes += bytes;
             queue.batches.push(Batch { texts, bytes });
         }

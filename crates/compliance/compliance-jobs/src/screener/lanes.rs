@@ -8,7 +8,7 @@ use super::{Subject, SubjectText};
 use crate::{Service, compute};
 use boxed_async::boxed;
 use controls::compliance::Target;
-use node::{Node, Screened};
+use node::{Node, Screened, SubmitError};
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,6 +25,10 @@ const CHEAP_CHECKS_MAX: usize = 256;
 const CHEAP_CHARS_MAX: usize = 560;
 /// After this time, a batch queues again for its next subject.
 const TURN: Duration = Duration::from_millis(5);
+/// The findings of a request are journaled in one block. Encoding can nearly triple this size.
+const EVIDENCE_BYTES_MAX: usize = 64 << 20;
+/// The findings, their command, its block, the cached block and the cases.
+const EVIDENCE_COPIES: usize = 5;
 
 pub(crate) struct Lanes {
     cheap: Arc<Semaphore>,
@@ -57,9 +61,13 @@ impl Batch {
                 is_cancelled: &|| checks.replace(checks.get() + 1) >= checks_max || (budget.is_cancelled)(),
                 ..*budget
             };
-            let flagged = self.search.flagged.len();
+            let (flagged, evidence_bytes) = (self.search.flagged.len(), self.search.evidence_bytes);
             let screened = screen_subject(&mut self.search, &self.node, subject, budget);
-            if screened.inspect_err(|_| self.search.flagged.truncate(flagged))? {
+            if screened.is_err() {
+                self.search.flagged.truncate(flagged);
+                self.search.evidence_bytes = evidence_bytes;
+            }
+            if screened? {
                 self.named.push(subject.target);
             }
             self.remaining.pop_front();
@@ -101,12 +109,12 @@ fn screen_subject(
 }
 
 impl Lanes {
-    /// Returns `None` at the deadline, or if a text cannot be decrypted.
-    async fn run(&self, mut batch: Batch, deadline: Instant) -> Option<Batch> {
+    async fn run(&self, mut batch: Batch, deadline: Instant) -> Result<Batch, Stop> {
         if batch.remaining.len() <= INLINE_SUBJECTS_MAX {
             let end = Instant::now() + INLINE_TIME_MAX;
             let budget = Budget {
                 chars_max: INLINE_CHARS_MAX,
+                evidence_bytes_max: EVIDENCE_BYTES_MAX,
                 is_cancelled: &|| Instant::now() >= end,
             };
             let _continues_below = batch.advance(&budget, CHEAP_CHECKS_MAX, end);
@@ -118,7 +126,7 @@ impl Lanes {
             } else {
                 (&self.cheap, CHEAP_CHECKS_MAX, CHEAP_CHARS_MAX)
             };
-            let permit = Cell::new(Some(lane.clone().acquire_owned().await.ok()?));
+            let permit = Cell::new(Some(lane.clone().acquire_owned().await.or(Err(Stop::Cancelled))?));
             let turn = compute(move || {
                 let pause_at = Instant::now() + TURN;
                 let is_cancelled = || {
@@ -132,6 +140,7 @@ impl Lanes {
                 let result = batch.advance(
                     &Budget {
                         chars_max,
+                        evidence_bytes_max: EVIDENCE_BYTES_MAX,
                         is_cancelled: &is_cancelled,
                     },
                     checks_max,
@@ -139,13 +148,18 @@ impl Lanes {
                 );
                 (batch, result)
             });
-            (batch, is_expensive) = match turn.await.ok().filter(|_| Instant::now() < deadline)? {
+            (batch, is_expensive) = match turn
+                .await
+                .ok()
+                .filter(|_| Instant::now() < deadline)
+                .ok_or(Stop::Cancelled)?
+            {
                 (batch, Ok(())) => (batch, false),
                 (batch, Err(Stop::TooLong | Stop::Cancelled)) => (batch, true),
-                (_, Err(Stop::Undecryptable)) => return None,
+                (_, Err(stop)) => return Err(stop),
             };
         }
-        Some(batch)
+        Ok(batch)
     }
 }
 
@@ -153,29 +167,40 @@ impl Service {
     /// Screens a request that the user `sender` submits. Returns `None` if screening is off or cannot run; the
     /// sequencer tells the two apart. The work stops at the deadline.
     /// The second result lists the subjects that have a name, in their order.
+    ///
+    /// # Errors
+    /// [`SubmitError::Invalid`] if the hits are too many to record.
     #[boxed]
     pub async fn screen(
         &self,
         subjects: Vec<Subject>,
         sender: String,
         deadline: Instant,
-    ) -> Option<(Screened, Vec<Target>)> {
-        let screener = self.screener().await.ok()??;
+    ) -> Result<Option<(Screened, Vec<Target>)>, SubmitError> {
+        let Ok(Some(screener)) = self.screener().await else {
+            return Ok(None);
+        };
         let batch = Batch {
             node: self.node.clone(),
             search: screener.start(),
             named: Vec::with_capacity(subjects.len()),
             remaining: subjects.into(),
         };
-        let Batch { search, named, .. } = self.lanes.run(batch, deadline).await?;
-        let findings = Box::pin(screener.findings(&self.node, sender, search.flagged));
-        let findings = tokio::time::timeout_at(deadline.into(), findings).await.ok()?;
-        Some((
-            Screened {
-                revision: screener.revision,
-                findings: findings.ok()?,
-            },
-            named,
-        ))
+        let Batch { search, named, .. } = match self.lanes.run(batch, deadline).await {
+            Ok(batch) => batch,
+            Err(Stop::TooManyHits) => {
+                return Err(SubmitError::Invalid(
+                    "has more sanctions hits than one request can record; send fewer items at once",
+                ));
+            }
+            Err(_) => return Ok(None),
+        };
+        let reserved_bytes = EVIDENCE_COPIES * search.evidence_bytes;
+        let findings = Box::pin(screener.findings(&self.node, sender, search.flagged, reserved_bytes));
+        let Ok(Ok(findings)) = tokio::time::timeout_at(deadline.into(), findings).await else {
+            return Ok(None);
+        };
+        let revision = screener.revision;
+        Ok(Some((Screened { revision, findings }, named)))
     }
 }

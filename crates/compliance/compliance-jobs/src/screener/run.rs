@@ -49,12 +49,14 @@ struct Occurrence<'a> {
 }
 
 impl Screener {
-    /// The findings for the hits that no clearance covers. A batch without hits reads nothing.
+    /// The findings for the hits that no clearance covers. A batch without hits reads nothing. The current request first
+    /// waits for `reserved_bytes` of memory.
     pub(crate) async fn findings(
         self: &Arc<Self>,
         node: &Node,
         sender: String,
         flagged: Vec<Flagged>,
+        reserved_bytes: usize,
     ) -> Result<Vec<Finding>, ReadError> {
         if flagged.is_empty() {
             return Ok(Vec::new());
@@ -69,7 +71,8 @@ impl Screener {
             true => births::of_holders(&node, &flagged).await,
             false => HashMap::default(),
         };
-        let findings = tokio::task::spawn_blocking(move || {
+        let findings = tokio::task::spawn_blocking(budget::inherit(move || {
+            budget::reserve(reserved_bytes)?;
             let run = Run {
                 screener: &screener,
                 node: &node,
@@ -80,12 +83,9 @@ impl Screener {
                 birth_dates,
                 own_numbers: RefCell::default(),
             };
-            flagged
-                .into_iter()
-                .flat_map(|it| run.findings(it))
-                .collect::<Vec<_>>()
-        });
-        findings.await.map_err(|_| ReadError::Unavailable)
+            Ok(flagged.into_iter().flat_map(|it| run.findings(it)).collect())
+        }));
+        findings.await.map_err(|_| ReadError::Unavailable)?
     }
 
     pub(crate) fn has_name(&self, json: &[u8]) -> bool {

@@ -13,6 +13,11 @@ use std::sync::Arc;
 
 const OMITTED_TEXT: &str = "(text that was too long to screen; read it in the payment file)";
 const UNREADABLE_TEXT: &str = "(metadata that cannot be read)";
+/// What a finding needs besides its texts, and what each of its hits does.
+const FINDING_BYTES: usize = 2_048;
+const HIT_BYTES: usize = 256;
+/// What a text needs besides its own bytes.
+const TEXT_BYTES: usize = 24;
 
 /// The hits of one text, each with its salted hash.
 type Hits = Vec<(Hit, String)>;
@@ -20,6 +25,8 @@ type Hits = Vec<(Hit, String)>;
 /// How much work a search may do.
 pub(super) struct Budget<'a> {
     pub chars_max: usize,
+    /// For [`Search::evidence_bytes`].
+    pub evidence_bytes_max: usize,
     pub is_cancelled: &'a dyn Fn() -> bool,
 }
 
@@ -29,6 +36,8 @@ pub(super) enum Stop {
     TooLong,
     Cancelled,
     Undecryptable,
+    TooManyHits,
+    OutOfMemory,
 }
 
 /// The search of a batch's texts in the lists.
@@ -38,6 +47,8 @@ pub(crate) struct Search {
     hits_by_text: HashMap<String, (TextKind, Hits)>,
     flat_finder: names::FlatFinder,
     pub flagged: Vec<Flagged>,
+    /// The size of the findings that `flagged` can lead to, before they are encoded. Each holds a copy of its subject's text.
+    pub evidence_bytes: usize,
 }
 
 /// A payment or an account with hits, which may have been cleared.
@@ -67,6 +78,7 @@ impl Screener {
             hits_by_text: HashMap::default(),
             flat_finder: names::FlatFinder::default(),
             flagged: Vec::new(),
+            evidence_bytes: 0,
         }
     }
 
@@ -80,6 +92,20 @@ impl Screener {
             can_be_cleared: true,
         }
     }
+}
+
+fn hit_bytes(hit: &Hit) -> usize {
+    let lists = [
+        &hit.programs,
+        &hit.dates_of_birth,
+        &hit.countries,
+        &hit.explanation,
+    ];
+    let texts = lists
+        .into_iter()
+        .flatten()
+        .chain([&hit.reference, &hit.listed_name]);
+    HIT_BYTES + texts.map(|it| TEXT_BYTES + it.len()).sum::<usize>()
 }
 
 impl Search {
@@ -99,9 +125,10 @@ impl Search {
     pub(crate) fn screen_whole(&mut self, target: Target, transfer: Option<&Transfer>, json: &[u8]) {
         let budget = Budget {
             chars_max: usize::MAX,
+            evidence_bytes_max: usize::MAX,
             is_cancelled: &|| false,
         };
-        self.screen(target, transfer, json, &budget)
+        ::budget::outside_request(|| self.screen(target, transfer, json, &budget))
             .expect("the budget has no limit");
     }
 
@@ -182,6 +209,11 @@ impl Search {
             // Joined lines open no second case for what one of them hits alone.
             if !hits.is_empty() && (position < first_joined || hit_in_address.len() > known) {
                 let (hits, matches): (Vec<Hit>, Vec<String>) = hits.into_iter().unzip();
+                self.evidence_bytes += FINDING_BYTES + json.len() + hits.iter().map(hit_bytes).sum::<usize>();
+                if self.evidence_bytes > budget.evidence_bytes_max {
+                    return Err(Stop::TooManyHits);
+                }
+                ::budget::checkpoint().or(Err(Stop::OutOfMemory))?;
                 suspects.push(Suspect {
                     field: name.field,
                     text: name.text,

@@ -24,6 +24,27 @@ const OCCURRENCE_BYTES: usize = 32;
 const LETTER_BYTES: usize = 80;
 
 impl List {
+    /// Bounds the memory of decoding this list.
+    #[must_use]
+    pub fn decoded_bytes_max(&self) -> u64 {
+        let of_entries = self.entries.iter().map(|entry| {
+            let details = [
+                &entry.programs,
+                &entry.details.identifiers,
+                &entry.details.dates_of_birth,
+                &entry.details.countries,
+            ];
+            let texts = entry
+                .names
+                .iter()
+                .map(|it| &it.text)
+                .chain(details.into_iter().flatten())
+                .chain([&entry.reference]);
+            ENTRY_BYTES + texts.map(|it| DETAIL_BYTES + 3 * it.len()).sum::<usize>()
+        });
+        of_entries.sum::<usize>() as u64
+    }
+
     /// Bounds the peak memory of this list, its [`Index`](crate::Index) and its [`Lookup`](crate::Lookup).
     ///
     /// # Errors

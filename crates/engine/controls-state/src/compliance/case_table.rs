@@ -57,6 +57,8 @@ pub(super) struct CaseTable {
     pub(super) open: Map<u64, ComplianceCase>,
     /// How many of the open cases are sanctions hits.
     pub(super) open_hits: usize,
+    /// The size of their evidence.
+    pub(super) open_evidence_bytes: usize,
     /// As JSON.
     closed: SpillMap<8>,
     closed_outlines: SpillMap<8>,
@@ -97,6 +99,7 @@ impl CaseTable {
         self.remove(case.id);
         if !case.status.is_closed() {
             self.open_hits += usize::from(case.evidence.is_some());
+            self.open_evidence_bytes += case.evidence.as_ref().map_or(0, String::len);
             self.open.insert_mut(case.id, case);
             return;
         }
@@ -110,7 +113,10 @@ impl CaseTable {
     }
 
     pub(super) fn remove(&mut self, id: u64) {
-        self.open_hits -= usize::from(self.open.get(&id).is_some_and(|it| it.evidence.is_some()));
+        if let Some(evidence) = self.open.get(&id).and_then(|it| it.evidence.as_ref()) {
+            self.open_hits -= 1;
+            self.open_evidence_bytes -= evidence.len();
+        }
         self.open.remove_mut(&id);
         self.closed.remove(id.to_be_bytes());
         self.closed_outlines.remove(id.to_be_bytes());
@@ -190,7 +196,7 @@ mod tests {
             key: id.to_string(),
             target: Target::Pattern,
             matches: Vec::new(),
-            evidence: Some(String::new()),
+            evidence: Some("abc".to_owned()),
             observation: Observation {
                 at: 1,
                 detail: String::new(),
@@ -228,6 +234,7 @@ mod tests {
                 table.open_hits,
                 newest().filter(|it| !it.status.is_closed()).count()
             );
+            assert_eq!(table.open_evidence_bytes, 3 * table.open_hits);
             assert!(
                 table
                     .before(50)

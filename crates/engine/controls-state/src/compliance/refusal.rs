@@ -138,6 +138,12 @@ impl Compliance {
         findings.iter().filter(|it| it.opens_case()).count() <= room
     }
 
+    /// The size of the evidence that the open cases keep in memory.
+    #[must_use]
+    pub fn open_evidence_bytes(&self) -> usize {
+        self.cases.by_id.open_evidence_bytes
+    }
+
     /// How many more cases monitoring may open. Earlier rules count sanctions hits against its share.
     #[must_use]
     pub fn room_for_patterns(&self, rules_version: u32) -> usize {

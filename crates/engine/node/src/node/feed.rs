@@ -3,7 +3,7 @@
 use super::{JournalReaderSlot, Node};
 use crate::ReadError;
 use crate::coalescing::{self, Coalescer};
-use crate::read_blocks;
+use crate::query_threads::read_blocks;
 use crate::recent::{EncryptedFeed, RecentBlocks};
 use boxed_async::boxed;
 use journal::{Block, BlockDecryptor, HEADER_BYTES, Header, JournalError};

@@ -2,7 +2,7 @@
 
 use super::Node;
 use super::queries::check_id_count;
-use crate::reads::StateRead;
+
 use crate::run_query;
 use crate::{ReadError, TransferView};
 use ledger::{AccountId, TimestampNs, TransferId};
@@ -16,7 +16,7 @@ impl Node {
         limit: usize,
     ) -> Result<Vec<TransferView>, ReadError> {
         check_id_count(limit)?;
-        let view = self.read_state(StateRead::Snapshot).await?;
+        let view = self.ledger_view().await?;
         let internal = self.placement().map(|it| it.internal());
         let ids = run_query(move || {
             let holds = view.snapshot.open_pendings().filter(|hold| {

@@ -5,7 +5,7 @@
 use super::Node;
 use super::feed::BlockSources;
 use crate::ReadError;
-use crate::{read_blocks, run_query};
+use crate::query_threads::{read_blocks, run_query};
 use boxed_async::boxed;
 use journal::{Block, Entry, Results};
 use ledger::{

@@ -9,6 +9,9 @@ use ledger::{Account, Balances, EVENTS_PER_REQUEST_MAX, LedgerId, TimestampNs};
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
 
+/// A hash table may be half empty.
+const TABLE_BYTES_PER_ACCOUNT: usize = 2 * size_of::<(u32, Balances)>();
+
 impl Node {
     /// The current view, and the totals at `cut` of those of these accounts that may have changed since.
     pub(super) async fn view_at(
@@ -41,9 +44,12 @@ impl Node {
                 true => numbers.collect(),
                 false => changed.into_iter().collect(),
             };
-            reader.balances_at(&changed, cut)
+            match budget::reserve(changed.len() * TABLE_BYTES_PER_ACCOUNT) {
+                Ok(()) => reader.balances_at(&changed, cut).map(Ok),
+                Err(refusal) => Ok(Err(refusal)),
+            }
         });
-        Ok((view, earlier_totals.await?))
+        Ok((view, earlier_totals.await??))
     }
 
     /// A ledger's accounts with their totals at `cut`. With shards, both sides of a transfer count at its home's time.
@@ -65,7 +71,7 @@ impl Node {
             for (number, account) in (0_u32..).zip(view.snapshot.accounts()) {
                 if account.ledger == ledger {
                     let balances = earlier_totals.get(&number).copied().unwrap_or(account.balances);
-                    accounts.push(Account { balances, ..*account });
+                    budget::list::push(&mut accounts, Account { balances, ..*account })?;
                 }
             }
             Ok(accounts)

@@ -3,7 +3,7 @@
 
 use super::Node;
 use crate::query_threads::{run_blocking, run_query};
-use crate::reads::{FoundAccount, LedgerView, StateRead};
+use crate::reads::{FoundAccount, StateRead};
 use crate::{
     AccountEntryFilter, AccountView, BalanceAt, Page, ReadError, TransferView, TrialBalance, trial_balance,
 };
@@ -124,7 +124,7 @@ impl Node {
         ledger: LedgerId,
         include: impl Fn(&Account) -> bool + Send + 'static,
     ) -> Result<TrialBalance, ReadError> {
-        let view = self.read_state(StateRead::Snapshot).await?;
+        let view = self.ledger_view().await?;
         run_query(move || {
             Ok(trial_balance::compute(
                 &view,
@@ -141,15 +141,15 @@ impl Node {
     /// [`ReadError`].
     #[boxed]
     pub async fn ledger_description(&self, ledger: LedgerId) -> Result<Option<LedgerDescription>, ReadError> {
-        let view: LedgerView = self.read_state(StateRead::Snapshot).await?;
-        Ok(view.snapshot.description(ledger).cloned())
+        self.inspect(move |state, _| state.ledger().description(ledger).cloned())
+            .await
     }
 
     pub(super) async fn local_list_ledgers(
         &self,
         include: impl Fn(&Account) -> bool + Send + 'static,
     ) -> Result<Vec<LedgerDescription>, ReadError> {
-        let view: LedgerView = self.read_state(StateRead::Snapshot).await?;
+        let view = self.ledger_view().await?;
         run_query(move || {
             let mut ledgers = BTreeMap::new();
             for account in view.snapshot.accounts() {

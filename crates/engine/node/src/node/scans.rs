@@ -10,13 +10,26 @@ use ledger::{AccountNumber, Balances, Row, RowNumber, TimestampNs};
 use std::ops::Range;
 
 impl Node {
-    /// All accounts, open holds and scheduled transfers as of one final block.
+    /// All accounts, open holds and scheduled transfers as of one final block. A request must drop a view before it waits for
+    /// another one, because views take turns when memory is short.
     ///
     /// # Errors
     /// [`ReadError::Unavailable`].
     #[boxed]
     pub async fn ledger_view(&self) -> Result<LedgerView, ReadError> {
-        self.read_state(StateRead::Snapshot).await
+        let mut permit = None;
+        if let Some(allowance) = budget::Allowance::current().filter(|it| it.class() == budget::Class::Other)
+        {
+            permit = allowance.try_open_view()?;
+            while permit.is_none() {
+                tokio::time::sleep(budget::RETRY_INTERVAL).await;
+                permit = allowance.try_open_view()?;
+            }
+        }
+        Ok(LedgerView {
+            _permit: permit,
+            ..self.read_state(StateRead::Snapshot).await?
+        })
     }
 
     /// At most `limit` accounts from the number `first`. Unlike [`Node::ledger_view`], its cost to the sequencer does

@@ -42,7 +42,7 @@ impl Node {
         query: ScheduledQuery,
     ) -> Result<ScheduledPage, ReadError> {
         check_id_count(query.limit)?;
-        let view = self.read_state(StateRead::Snapshot).await?;
+        let view = self.ledger_view().await?;
         let node = self.clone();
         run_query(move || node.scheduled_page(&view, &query)).await
     }

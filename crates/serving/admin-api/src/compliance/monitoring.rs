@@ -8,7 +8,7 @@ use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
 use api::rest::endpoint::{Endpoint, ResponseKind};
 use api::rest::input::Input;
 use api::rest::params;
-use api::rest::reply::{RestResult, Untyped, json_response, rendered_response};
+use api::rest::reply::{RestResult, Untyped, json_response, large_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::compliance::monitoring::{MonitoringStatus, RunBacktest, SetMonitoring};
@@ -140,5 +140,6 @@ async fn backtest(state: ApiState, call: Call, mut input: Input<RunBacktest>) ->
         invalid_field(error.parameter, error.text)
     })?;
     let rules = resolve(&state, &call, rules)?;
-    rendered_response(&within(&call, service.backtest(&rules, period.from, period.to)).await?)
+    let report = within(&call, service.backtest(&rules, period.from, period.to)).await?;
+    large_response(|| Ok(report)).await
 }

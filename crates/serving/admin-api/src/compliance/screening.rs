@@ -17,7 +17,7 @@ use api_types::compliance::screening::{
 use api_types::values::{List, ShortText, Uint64};
 use auth::Permission;
 use controls::compliance::{
-    ComplianceAction, ComplianceSetting, CountryAction, ListSummary, ScreeningSettings,
+    ComplianceAction, ComplianceSetting, CountryAction, ListSummary, ScreeningSettings, StoredList,
 };
 use screening::{DEFAULT_THRESHOLD, Hit, NAME_BYTES_MAX, Source};
 use std::collections::BTreeMap;
@@ -160,21 +160,21 @@ const INDEX_BYTES_PER_NAME: u64 = 2_048;
 /// Refuses a list before it is stored, unless the next index of all lists fits beside the current one in each shard of this process.
 async fn reserve_index(state: &ApiState, call: &Call, list: &UploadedList) -> Result<(), ApiError> {
     let controls = state.gateway.controls(call.auth_request())?;
-    let others = controls
-        .compliance()
-        .screening()
-        .lists
-        .values()
-        .filter(|it| it.summary.source != list.summary.source);
-    let other_names: u64 = others.map(|it| u64::from(it.summary.names)).sum();
+    let lists = &controls.compliance().screening().lists;
+    let names = |it: &StoredList| u64::from(it.summary.names);
+    let replaced_names = lists.get(&list.summary.source).map_or(0, names);
+    let other_names = lists.values().map(names).sum::<u64>() - replaced_names;
     let shards = match state.config.shards {
         Some(api::ShardsConfig::Embedded(_)) => state.gateway.shard_count(),
         _ => 1,
     };
-    api::service::memory::reserve_before_changes(
-        (list.index_bytes + other_names * INDEX_BYTES_PER_NAME) * u64::from(shards),
-    )
-    .await
+    // Each shard of this process decodes the lists, but they share one index.
+    let of_index = list.index_bytes
+        + other_names * INDEX_BYTES_PER_NAME
+        + u64::from(shards - 1) * (list.decoded_bytes + other_names * INDEX_BYTES_PER_NAME / 4);
+    // The list is compared with the one that it replaces before the index is built.
+    let of_comparison = 2 * list.decoded_bytes + replaced_names * INDEX_BYTES_PER_NAME / 2;
+    api::service::memory::reserve_before_changes(of_index.max(of_comparison)).await
 }
 
 /// An uploaded list in its stored form.
@@ -184,6 +184,7 @@ struct UploadedList {
     is_extended: bool,
     /// The most memory that its index takes.
     index_bytes: u64,
+    decoded_bytes: u64,
     warnings: Vec<String>,
 }
 
@@ -212,6 +213,7 @@ fn read_upload(file: &[u8], name: Option<&str>, keeps_details: bool) -> Result<U
     let encoded = list.encode();
     Ok(UploadedList {
         index_bytes,
+        decoded_bytes: list.decoded_bytes_max(),
         summary: compliance::summarize_list(&list, &encoded),
         encoded,
         is_extended: list.is_extended(),

@@ -24,7 +24,7 @@ use auth::{DurabilityNotes, PendingWrite, Write, WriteResult};
 use futures::Stream;
 use intake::Admitted;
 use ledger::EVENTS_PER_REQUEST_MAX;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -110,21 +110,21 @@ async fn read_requests(
         } = match message {
             Ok(Some(admitted)) => admitted,
             Ok(None) => return,
-            Err(mut status) => {
-                // An outcome would seem to describe the whole stream.
-                status.metadata_mut().remove(wire::OUTCOME);
-                // The client is gone or the message is malformed. Requests that were already accepted still
-                // get replies.
-                let _ = sender.send(Err(status)).await;
-                return;
-            }
+            // The client is gone or the message is malformed.
+            Err(status) => return end_with(&sender, status).await,
         };
         let permit_count = u32::try_from(event_count(&request).clamp(1, IN_FLIGHT_EVENTS_MAX))
             .expect("the count is clamped");
         // Reserve the reply slot first, so that nothing is submitted whose reply cannot be delivered.
-        let Ok(slot) = sender.reserve().await else { return };
-        let Ok(permit) = event_permits.clone().acquire_many_owned(permit_count).await else {
-            return;
+        let capacity = async {
+            (
+                sender.reserve().await,
+                event_permits.clone().acquire_many_owned(permit_count).await,
+            )
+        };
+        let Some((Ok(slot), Ok(permit))) = intake::unless_stalled(capacity).await else {
+            drop((requests, request, memory));
+            return end_with(&sender, ApiError::from(budget::Refusal::Busy).into()).await;
         };
         let sequence = request.sequence;
         let started_at = Instant::now();
@@ -160,9 +160,11 @@ async fn read_requests(
         if durability.is_some() {
             Arc::make_mut(&mut call.caller).durability.clone_from(&durability);
         }
-        let submission = match rejection {
-            Some(error) => Err(error),
-            None => submit(&state, &call, request, earlier_requests_done).await,
+        let submitting = pin!(submit(&state, &call, request, earlier_requests_done));
+        let submission = match (rejection, &memory) {
+            (Some(error), _) => Err(error),
+            (None, Some(lease)) => lease.run(submitting).await.flatten(),
+            (None, None) => submitting.await,
         };
         slot.send(Ok(InFlight {
             sequence,
@@ -175,6 +177,13 @@ async fn read_requests(
             _memory: memory,
         }));
     }
+}
+
+/// Ends the stream after the replies to the requests that were accepted.
+async fn end_with(sender: &mpsc::Sender<Result<InFlight, Status>>, mut status: Status) {
+    // An outcome would seem to describe the whole stream.
+    status.metadata_mut().remove(wire::OUTCOME);
+    let _ = sender.send(Err(status)).await;
 }
 
 fn event_count(request: &v1::SubmitRequest) -> usize {

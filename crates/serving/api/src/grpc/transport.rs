@@ -18,9 +18,9 @@ use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::response::Response;
-use budget::{Allowance, Budget, Class, Phase};
+use budget::{Allowance, Budget, Class, Occupant, Phase, Refusal, Reservation};
 use futures::{StreamExt as _, stream};
-use http_body_util::StreamBody;
+use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
 use prost::Message as _;
 use std::io::Write as _;
@@ -55,6 +55,13 @@ pub(super) async fn serve(state: ApiState, server: LedgerServer<Service>, reques
     let messages = Messages::new(body, state.config.max_request_bytes);
     let method = parts.uri.path().trim_start_matches(LEDGER_SERVICE_PREFIX);
     let mut body = Body::empty();
+    let is_stream = matches!(method, "Submit" | "Feed");
+    let slot = is_stream
+        .then(|| Budget::of_process().try_admit(Occupant::Stream))
+        .flatten();
+    if is_stream && slot.is_none() {
+        return Status::from(ApiError::from(Refusal::Busy)).into_http();
+    }
     match parts
         .extensions
         .get::<RequestContext>()
@@ -85,10 +92,19 @@ pub(super) async fn serve(state: ApiState, server: LedgerServer<Service>, reques
     match Handoff::<BlockStream>::take(response.extensions()) {
         Some(blocks) => {
             response.extensions_mut().insert(Spooled);
-            response.map(|_| feed_body(blocks))
+            response.map(|_| keeping(slot, feed_body(blocks)))
         }
+        None if is_stream => response.map(|body| keeping(slot, Body::new(body))),
         None => response.map(Body::new),
     }
+}
+
+/// Frees the slot with the body.
+fn keeping(slot: Option<Reservation>, body: Body) -> Body {
+    Body::new(body.map_err(move |error| {
+        let _slot = &slot;
+        error
+    }))
 }
 
 async fn admit_unary(method: &str, mut messages: Messages) -> Result<Bytes, Status> {

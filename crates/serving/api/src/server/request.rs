@@ -21,6 +21,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
+use budget::{Budget, Occupant, Refusal};
 use connect::tls::PeerCertificate;
 use std::borrow::Cow;
 use std::pin::{Pin, pin};
@@ -129,11 +130,18 @@ fn finish_record(record: PendingRecord, response: &Response, is_stream: bool, li
 
 async fn within_budget(
     allowance: Option<RequestAllowance>,
+    is_health_check: bool,
     handler: Pin<&mut impl Future<Output = Response>>,
 ) -> Result<Response, ApiError> {
     let Some(allowance) = allowance else {
         return Ok(handler.await);
     };
+    let admit = || {
+        Budget::of_process()
+            .try_admit(Occupant::Request(allowance.0.class()))
+            .ok_or(Refusal::Busy)
+    };
+    let _slot = (!is_health_check).then(admit).transpose()?;
     let response = run_within(&allowance.0, handler).await?;
     match allowance.is_held_by(&response) {
         true => Box::pin(allowance.spool(response)).await,
@@ -173,10 +181,11 @@ pub(super) async fn request_middleware(
             let log_context = request_context.log_context();
             is_forwarded = request_context.caller.is_forwarded;
             let allowance = RequestAllowance::of(operation, &request);
+            let is_health_check = matches!(path_template, "/healthz" | "/readyz" | "/status" | "/metrics");
             request.extensions_mut().insert(request_context);
             // Each scope would otherwise hold two copies of the future.
             let routed = pin!(state.route_to_shard(request, next));
-            let measured = pin!(within_budget(allowance, routed));
+            let measured = pin!(within_budget(allowance, is_health_check, routed));
             let timed = pin!(stages.scope(measured));
             let response;
             (response, stages) = log_context.scope(timed).await;

@@ -49,13 +49,13 @@ async fn admit(estimated_bytes: u64, certain_bytes: u64) -> Result<(), ApiError>
     let Some(allowance) = Allowance::current() else {
         return Ok(());
     };
-    let phase = allowance.phase();
-    allowance.set_phase(Phase::Reading);
-    while !allowance.try_reserve_estimate(estimated_bytes, certain_bytes)? {
-        Box::pin(tokio::time::sleep(RETRY_INTERVAL)).await;
-    }
-    allowance.set_phase(phase);
-    Ok(())
+    before_changes(async {
+        while !allowance.try_reserve_estimate(estimated_bytes, certain_bytes)? {
+            Box::pin(tokio::time::sleep(RETRY_INTERVAL)).await;
+        }
+        Ok(())
+    })
+    .await
 }
 
 /// Runs the part of a request that precedes its first change, and that can therefore be refused or cancelled.

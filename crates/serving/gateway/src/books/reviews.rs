@@ -54,7 +54,7 @@ impl Gateway {
         let findings = waiting_findings(&self.node, findings);
         let findings = self.await_read(request.deadline, findings).await?;
         if findings.is_empty()
-            || !self.node.controls().compliance().has_room_for(&findings)
+            || !node::has_room_for_cases(self.node.controls().compliance(), &findings)
             || self.require_rules(REVIEWS_SINCE).is_err()
         {
             return Ok(());

@@ -165,6 +165,14 @@ impl<'a> Admission<'a> {
     /// Refuses what the ledger could not store or show, and activates the rules that the write needs.
     async fn validate(&mut self) -> Result<(), AuthError> {
         let (gateway, write) = (self.gateway, &self.write);
+        if gateway.node.has_full_shard() {
+            let would_overfill = gateway
+                .node
+                .would_overfill_shard(write.accounts(), write.transfers());
+            if Box::pin(gateway.await_read(self.request.deadline, would_overfill)).await? {
+                return Err(SubmitError::MemoryFull.into());
+            }
+        }
         if !write.accounts().is_empty() {
             self.preconditions
                 .missing_accounts

@@ -1,10 +1,10 @@
 //! Replaces the policies, and warns about effects that their author may not intend.
 
-use super::privileges;
+use super::{Manager, privileges};
 use crate::authorizer::{SECOND_NS, current_user, policy_environment};
 use crate::{AuthError, Caller, Gateway, Permission, Request, evaluator};
 use access::{Access, Actor, Change};
-use node::SystemClock;
+use node::{SubmitError, SystemClock};
 use policy::{Environment, Event, Policies, Verdict};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,25 +18,29 @@ impl Gateway {
         text: String,
         expected_current: Option<String>,
     ) -> Result<Vec<String>, AuthError> {
-        let new_policies = self.validate_policies(text.clone()).await?;
+        let new_policies = Arc::new(self.validate_policies(text.clone()).await?);
         let change = Change::SetPolicies {
             instead_of: expected_current,
             text,
         };
-        self.manage_access(request, |access, manager| {
-            // If the stored policies cannot be read, only an administrator gets this far.
-            if let Some((manager, old_policies)) = manager.zip(self.authorizer.policies(access)) {
-                let environment = policy_environment(request.caller, &manager, SystemClock::wall_clock_now());
-                privileges::check_policies(
-                    &self.authorizer.actions,
-                    manager.actor,
-                    environment,
-                    [&old_policies, &new_policies],
-                )?;
+        loop {
+            let checked = self.node.access();
+            let author = self
+                .require_no_escalation(request, &checked, &new_policies)
+                .await?;
+            let plan = |access: &Access, manager: Manager<'_>| {
+                let is_same_author =
+                    manager.map(|it| Arc::as_ptr(it.actor)) == author.as_ref().map(Arc::as_ptr);
+                match is_same_author && Arc::ptr_eq(access.policies(), checked.policies()) {
+                    true => Ok(vec![change.clone()]),
+                    false => Err(SubmitError::PreconditionFailed.into()),
+                }
+            };
+            match self.manage_access(request, plan).await {
+                Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
+                result => break result?,
             }
-            Ok(vec![change.clone()])
-        })
-        .await?;
+        }
         let (access, now) = (self.node.access(), SystemClock::wall_clock_now());
         // This compiles them for all later requests, which would otherwise wait for it.
         self.authorizer.policies(&access);
@@ -55,6 +59,39 @@ impl Gateway {
             );
         }
         Ok(warnings)
+    }
+
+    /// Compares the caller's rights under both policies. That can take long, so it runs below commit priority.
+    /// Returns the user who was compared, unless authentication is off.
+    async fn require_no_escalation(
+        &self,
+        request: Request<'_>,
+        access: &Access,
+        new_policies: &Arc<Policies>,
+    ) -> Result<Option<Arc<Actor>>, AuthError> {
+        self.authorizer.admit(access, request.caller, request.action)?;
+        if !access.requires_authentication() {
+            return Ok(None);
+        }
+        let now = SystemClock::wall_clock_now();
+        let manager = current_user(access, request.caller, now)?;
+        // If the stored policies cannot be read, only an administrator gets this far.
+        if let Some(old) = self.authorizer.policies(access) {
+            let environment = policy_environment(request.caller, &manager, now);
+            let (actions, actor) = (self.authorizer.actions.clone(), manager.actor.clone());
+            let (new, deadline) = (new_policies.clone(), request.deadline);
+            let check = move || {
+                Ok(privileges::check_policies(
+                    &actions,
+                    &actor,
+                    environment,
+                    [&old, &new],
+                    deadline,
+                ))
+            };
+            node::run_query(check).await??;
+        }
+        Ok(Some(manager.actor.clone()))
     }
 
     /// The permissions of which the user has at least a part, if they logged in now from the caller's address.

@@ -11,6 +11,7 @@ use access::{ADMINISTRATOR, Access, Actor, Change, Key};
 use policy::{Comparer, Environment, Policies};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Instant;
 
 fn forbid_if(is_forbidden: bool, reason: &'static str) -> Result<(), AuthError> {
     match is_forbidden {
@@ -164,17 +165,21 @@ pub(super) fn check_policies(
     manager: &Arc<Actor>,
     environment: Environment,
     [old, new]: [&Policies; 2],
+    deadline: Instant,
 ) -> Result<(), AuthError> {
     if manager.is_administrator() {
         return Ok(());
     }
     let mut comparer = Comparer::new(environment);
-    let may_gain_rights = |action: &&Action| {
+    for action in actions {
+        if Instant::now() >= deadline {
+            return Err(AuthError::DeadlineExceeded);
+        }
         let [old, new] = [old, new].map(|policies| evaluator(policies, manager, action, environment));
-        comparer.compare(old.grant(), new.grant()).may_gain
-    };
-    forbid_if(
-        actions.iter().any(may_gain_rights),
-        "these policies could give you rights that you do not have now; an administrator must apply them",
-    )
+        forbid_if(
+            comparer.compare(old.grant(), new.grant()).may_gain,
+            "these policies could give you rights that you do not have now; an administrator must apply them",
+        )?;
+    }
+    Ok(())
 }

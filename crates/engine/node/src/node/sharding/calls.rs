@@ -259,4 +259,7 @@ reads! {
     71 => late_copies(cut: TimestampNs) -> Vec<super::closing::LateCopy>;
     60 => lock_imports(holder: u128, keys: Vec<u16>) -> bool;
     61 => renew_import_locks(holder: u128) -> bool;
+    80 => is_full() -> bool;
+    81 => lacks_room_for_accounts(ids: Vec<AccountId>) -> bool;
+    82 => transfers_without_room(transfers: Vec<Transfer>) -> Vec<TransferId>;
 }

@@ -51,6 +51,7 @@ impl Node {
                 .filter(|_| !self.inner.shared.inbox.is_follower())
             {
                 if known_shards == 0 {
+                    tasks.spawn(self.clone().watch_memory_of_peers());
                     let node = self.clone();
                     tasks.spawn(async move {
                         node.catch_up().await;

@@ -20,6 +20,7 @@ mod preview;
 mod reads;
 mod relations;
 mod rollback;
+mod room;
 mod surveys;
 mod writes;
 
@@ -51,6 +52,7 @@ pub(super) struct Sharding {
     status: Mutex<ShardStatus>,
     last_barrier: tokio::sync::Mutex<Option<barrier::Barrier>>,
     was_rolled_back: std::sync::atomic::AtomicBool,
+    has_full_peer: std::sync::atomic::AtomicBool,
 }
 
 struct Link {

@@ -242,12 +242,15 @@ impl OwnShard<'_> {
 
     pub(super) async fn all_open_holds(self) -> Result<Vec<Transfer>, ReadError> {
         let view = self.node.ledger_view().await?;
-        Ok(view
-            .snapshot
-            .open_pendings()
-            .filter(|it| self.owns(it.id.0))
-            .copied()
-            .collect())
+        let (placement, shard) = (self.placement.clone(), self.node.shard());
+        run_query(move || {
+            let own = view
+                .snapshot
+                .open_pendings()
+                .filter(|it| is_owned(&placement, shard, it.id.0));
+            Ok(budget::list::collect(own.copied())?)
+        })
+        .await
     }
 
     pub(super) async fn text_census(self, accounts: BTreeSet<AccountId>) -> Result<TextCensus, ReadError> {
@@ -318,16 +321,18 @@ impl OwnShard<'_> {
         ledger: LedgerId,
     ) -> Result<LedgerTotals, ReadError> {
         self.with_accounts_at(cut, ALL_ACCOUNTS, move |view, accounts| {
-            let mut others = Vec::new();
+            let mut others = ledger::Balances::default();
             let own = accounts
                 .filter(|(it, _)| it.ledger == ledger)
                 .filter_map(|(account, is_own)| {
-                    others.extend((!is_own).then_some(account.balances));
+                    if !is_own {
+                        trial_balance::add_balances(&mut others, &account.balances);
+                    }
                     is_own.then_some(account)
                 });
             LedgerTotals {
                 lines: trial_balance::compute(view, ledger, own).by_code,
-                other_shards: trial_balance::in_transit(others.into_iter())
+                other_shards: trial_balance::in_transit(std::iter::once(others))
                     .map(|it| it.balances)
                     .unwrap_or_default(),
             }
@@ -363,12 +368,12 @@ impl OwnShard<'_> {
         self.with_accounts_at(cut, numbers, move |view, accounts| {
             let selected =
                 accounts.filter(|(it, is_own)| *is_own && ledger.is_none_or(|ledger| it.ledger == ledger));
-            AccountPage {
-                accounts: selected.map(|(account, _)| account).collect(),
+            Ok(AccountPage {
+                accounts: budget::list::collect(selected.map(|(account, _)| account))?,
                 next: (end < view.snapshot.accounts_len()).then_some(end),
-            }
+            })
         })
-        .await
+        .await?
     }
 
     pub(super) async fn ledgers(self) -> Result<Vec<LedgerId>, ReadError> {

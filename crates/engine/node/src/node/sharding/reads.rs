@@ -229,19 +229,25 @@ impl AllShards {
         include: Option<AccountFilter>,
     ) -> Read<TrialBalance> {
         let cut = self.cut().await?;
-        let mut view = self.node.ledger_view().await?;
-        view.timestamp = cut;
+        let mut empty = trial_balance::empty(&self.node.ledger_view().await?, ledger);
+        empty.timestamp = cut;
         if let Some(include) = include {
             let accounts = self
                 .on_each(|shard| shard.survey_accounts(cut, Some(ledger)))
                 .await?;
             let accounts = accounts.into_iter().flatten().filter(include);
-            return run_query(move || Ok(trial_balance::compute(&view, ledger, accounts))).await;
+            return run_query(move || {
+                Ok(trial_balance::from_lines(
+                    empty,
+                    accounts.map(trial_balance::line_of),
+                ))
+            })
+            .await;
         }
         let parts = self.on_each(|shard| shard.totals_at(cut, ledger)).await?;
         let in_transit = trial_balance::in_transit(parts.iter().map(|it| it.other_shards));
         let lines = parts.into_iter().flat_map(|it| it.lines).chain(in_transit);
-        Ok(trial_balance::from_lines(&view, ledger, lines))
+        Ok(trial_balance::from_lines(empty, lines))
     }
 
     /// Statements and the command line need the descriptions, so a shard that is down is skipped. Only a ledger that has
@@ -250,8 +256,17 @@ impl AllShards {
         &self,
         include: Option<AccountFilter>,
     ) -> Read<Vec<LedgerDescription>> {
-        let view = self.node.ledger_view().await?;
-        let mut ledgers: BTreeSet<_> = view.snapshot.descriptions().map(|it| it.ledger).collect();
+        let mut described: BTreeMap<_, _> = self
+            .node
+            .inspect(|state, _| {
+                state
+                    .ledger()
+                    .descriptions()
+                    .map(|it| (it.ledger, it.clone()))
+                    .collect()
+            })
+            .await?;
+        let mut ledgers: BTreeSet<_> = described.keys().copied().collect();
         match include {
             None => {
                 let lists = self.on_each(|shard| empty_if_down(shard.ledgers())).await?;
@@ -268,7 +283,15 @@ impl AllShards {
                 ledgers.extend(run_query::<BTreeSet<_>>(selected).await?);
             }
         }
-        Ok(ledgers.into_iter().map(|it| view.description(it)).collect())
+        Ok(ledgers
+            .into_iter()
+            .map(|ledger| {
+                described.remove(&ledger).unwrap_or(LedgerDescription {
+                    ledger,
+                    ..LedgerDescription::default()
+                })
+            })
+            .collect())
     }
 
     pub(in crate::node) async fn open_holds(

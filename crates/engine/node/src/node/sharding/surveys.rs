@@ -79,13 +79,11 @@ impl Node {
     pub async fn all_open_holds(&self) -> Result<Vec<Transfer>, ReadError> {
         match self.all_shards() {
             Some(shards) => Ok(shards.on_each(Target::all_open_holds).await?.concat()),
-            None => Ok(self
-                .ledger_view()
-                .await?
-                .snapshot
-                .open_pendings()
-                .copied()
-                .collect()),
+            None => {
+                let view = self.ledger_view().await?;
+                crate::run_query(move || Ok(budget::list::collect(view.snapshot.open_pendings().copied())?))
+                    .await
+            }
         }
     }
 

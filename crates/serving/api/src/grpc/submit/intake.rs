@@ -5,9 +5,9 @@ use crate::grpc::messages::{Messages, PREFIX_BYTES, check_item_count};
 use crate::service::memory::{estimate_for_body, run_within};
 use crate::service::receive::spool_error;
 use crate::service::state::ApiState;
-use budget::{Allowance, Budget, Class, Phase, RETRY_INTERVAL};
+use budget::{Allowance, Budget, Class, Phase, RETRY_INTERVAL, WeakAllowance};
 use prost::Message as _;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tonic::Status;
@@ -15,10 +15,21 @@ use wire::v1::SubmitRequest;
 
 /// The limit on a stream's requests bounds the memory of those up to this size.
 const UNRESERVED_BYTES_MAX: usize = 1 << 10;
+const STALL_TIME: Duration = Duration::from_secs(1);
 
 /// Keeps a request's memory reserved until it is dropped, but not beyond the request's deadline. A client that reads no replies
 /// would otherwise keep other payments out.
-pub(super) type Lease = oneshot::Sender<()>;
+pub(super) struct Lease {
+    allowance: WeakAllowance,
+    _end: oneshot::Sender<()>,
+}
+
+impl Lease {
+    /// Charges the request with what `work` allocates. An expired request is not submitted.
+    pub(super) async fn run<F: Future>(&self, work: Pin<&mut F>) -> Result<F::Output, ApiError> {
+        run_within(&self.allowance.upgrade().ok_or(ApiError::DeadlineExceeded)?, work).await
+    }
+}
 
 pub(super) struct Admitted {
     pub request: SubmitRequest,
@@ -65,10 +76,30 @@ pub(super) async fn next(state: &ApiState, messages: &mut Messages) -> Result<Op
 }
 
 fn lease(allowance: Allowance, deadline: Instant) -> Lease {
-    let (lease, ended) = oneshot::channel();
+    let (end, ended) = oneshot::channel();
+    let lease = Lease {
+        allowance: allowance.downgrade(),
+        _end: end,
+    };
+    allowance.set_deadline(deadline);
     tokio::spawn(async move {
         let _ = tokio::time::timeout_at(deadline.into(), ended).await;
         drop(allowance);
     });
     lease
+}
+
+/// Gives up on a client that reads no replies while memory is short, because its unread requests fill the stream's window.
+pub(super) async fn unless_stalled<T>(work: impl Future<Output = T>) -> Option<T> {
+    let stall = async {
+        tokio::time::sleep(STALL_TIME).await;
+        while !Budget::of_process().is_heap_tight() {
+            tokio::time::sleep(STALL_TIME / 10).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        output = work => Some(output),
+        () = stall => None,
+    }
 }

@@ -43,7 +43,9 @@ pub struct VisibleProposal {
 }
 
 pub(crate) fn header_flag(headers: &HeaderMap, name: &'static str) -> Result<Option<bool>, AuthError> {
-    match headers.get(name).map(|value| value.as_bytes()) {
+    // A request has few headers, so this is cheaper than normalizing and hashing the name.
+    let header = headers.iter().find(|it| it.0.as_str().eq_ignore_ascii_case(name));
+    match header.map(|(_, value)| value.as_bytes()) {
         None => Ok(None),
         Some(b"false") => Ok(Some(false)),
         Some(b"true") => Ok(Some(true)),

@@ -148,7 +148,7 @@ impl Gateway {
         headers: &HeaderMap,
     ) -> Result<Option<Arc<DurabilityNotes>>, AuthError> {
         let mut is_region_demanded = false;
-        for value in headers.get_all(DURABILITY) {
+        for value in headers.get_all(const { http::HeaderName::from_static(DURABILITY) }) {
             match value.as_bytes().trim_ascii() {
                 b"region" => is_region_demanded = true,
                 b"local" => {}

@@ -21,7 +21,7 @@ impl<'de> Visitor<'de> for TextVisitor {
 }
 
 macro_rules! decimal_string {
-    ($(#[$attribute:meta])* $name:ident($inner:ty), $parse:expr) => {
+    ($(#[$attribute:meta])* $name:ident($inner:ty), $parse:expr, $write:ident) => {
         $(#[$attribute])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub struct $name(pub $inner);
@@ -34,7 +34,7 @@ macro_rules! decimal_string {
 
         impl Serialize for $name {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.collect_str(&self.0)
+                $write(self.0, serializer)
             }
         }
 
@@ -50,25 +50,34 @@ macro_rules! decimal_string {
 decimal_string! {
     /// A number of up to 128 bits in a response.
     #[derive(PartialOrd, Ord, Hash)]
-    Decimal(u128), str::parse
+    Decimal(u128), str::parse, write_integer
 }
 decimal_string! {
     /// A number that may be negative.
-    SignedDecimal(SignedAmount), parse_signed
+    SignedDecimal(SignedAmount), parse_signed, write_signed
 }
 decimal_string! {
     /// A 64-bit number. A request may also have it as an integer.
     #[derive(PartialOrd, Ord, Hash)]
-    Uint64(u64), str::parse
+    Uint64(u64), str::parse, write_integer
 }
 decimal_string! {
     /// An id in a request: a number or a UUID.
-    Id(u128), str::parse
+    Id(u128), str::parse, write_integer
 }
 decimal_string! {
     /// An amount in a request, in minor units.
     #[derive(Default)]
-    MinorUnits(u128), str::parse
+    MinorUnits(u128), str::parse, write_integer
+}
+
+/// A response has many numbers, and `Display` takes several times as long for each.
+fn write_integer<S: Serializer>(number: impl itoa::Integer, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(itoa::Buffer::new().format(number))
+}
+
+fn write_signed<S: Serializer>(amount: SignedAmount, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(&amount)
 }
 
 fn parse_signed(text: &str) -> Result<SignedAmount, std::num::ParseIntError> {

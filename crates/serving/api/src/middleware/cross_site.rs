@@ -25,7 +25,7 @@ pub(crate) fn require_same_origin<B>(
             .is_some_and(|((_, origin_host), host)| origin_host.eq_ignore_ascii_case(host));
         matches_host || relying_party.is_some_and(|party| party.origin() == origin)
     };
-    let is_same_origin = || match headers.get("sec-fetch-site") {
+    let is_same_origin = || match headers.get(const { header::HeaderName::from_static("sec-fetch-site") }) {
         Some(site) => site == "same-origin" || site == "none",
         None => headers.get(header::ORIGIN).is_none_or(is_own_origin),
     };

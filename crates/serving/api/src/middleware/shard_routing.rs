@@ -17,7 +17,8 @@ use std::time::{Duration, Instant};
 use wire::SHARD;
 
 /// Marks a request that has come from another shard. It is not passed to a third.
-const FROM_SHARD: HeaderName = HeaderName::from_static("shanraq-from-shard");
+const FROM_SHARD: HeaderName = HeaderName::from_static(FROM_SHARD_NAME);
+const FROM_SHARD_NAME: &str = "shanraq-from-shard";
 /// How long a write waits for a new writer to catch up with shard 0, before the client is told to retry.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(3);
 const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -155,9 +156,10 @@ impl ApiState {
     /// Runs the rest of the request on the shard that must serve it.
     pub(crate) async fn route_to_shard(&self, mut request: Request, next: Next) -> Response {
         if self.gateway.shard() == ShardId::FIRST
-            && !request.headers().contains_key(SHARD)
-            && !request.headers().contains_key(EXPECTED_SHARD)
-            && !request.headers().contains_key(FROM_SHARD)
+            && !request
+                .headers()
+                .keys()
+                .any(|it| [SHARD, EXPECTED_SHARD, FROM_SHARD_NAME].contains(&it.as_str()))
             && self.gateway.placement().is_none()
         {
             return next.run(request).await;

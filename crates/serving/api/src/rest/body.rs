@@ -1,15 +1,13 @@
 //! Strict JSON body parsing: numbers are exact, unknown and duplicate fields are rejected, and errors point
 //! to the offending value. Performs no I/O.
 //!
-//! `serde_json` does the tokenizing. A body is scanned once for syntax and then object by object, never
-//! recursively.
+//! `serde_json` checks a body's syntax once. It is then split object by object, never recursively.
 
+use super::items::Items;
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::number::{parse_decimal, parse_id};
-use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
-use std::fmt;
 
 /// No array or object is stored beyond this many items. The limits of the operations are far lower.
 const ITEMS_MAX: usize = 250_000;
@@ -46,9 +44,9 @@ impl Path<'_> {
     }
 }
 
-/// A JSON value that has not been parsed yet.
+/// A valid JSON value that has not been parsed yet.
 #[derive(Clone, Copy)]
-pub struct Value<'a>(&'a RawValue);
+pub struct Value<'a>(&'a str);
 
 /// Checks the whole body's syntax.
 pub fn parse(body: &[u8]) -> Result<Value<'_>, ApiError> {
@@ -65,7 +63,7 @@ pub fn parse(body: &[u8]) -> Result<Value<'_>, ApiError> {
         }
     })?;
     serde_json::from_str(text)
-        .map(Value)
+        .map(|it: &RawValue| Value(it.get()))
         .map_err(|error| ApiError::Syntax {
             line: error.line(),
             column: error.column(),
@@ -90,7 +88,7 @@ fn without_position(error: &serde_json::Error) -> String {
 
 impl<'a> Value<'a> {
     pub fn text(self) -> &'a str {
-        self.0.get()
+        self.0
     }
 
     fn first_byte(self) -> u8 {
@@ -116,16 +114,13 @@ impl<'a> Value<'a> {
         known_fields: &[&'static str],
         slots: &mut [Option<Value<'a>>],
     ) -> Result<(), ApiError> {
-        if self.first_byte() != b'{' {
-            return Err(path.invalid("must be an object"));
-        }
-        let Fields(fields) = serde_json::from_str(self.text()).map_err(|error| object_error(path, &error))?;
-        for (name, value) in fields {
+        for member in self.members(path)? {
+            let (name, value) = member?;
             let slot = known_fields
                 .iter()
                 .position(|field| *field == name)
                 .ok_or_else(|| Path::Key(path, &name).invalid("is not a known field"))?;
-            if slots[slot].replace(Value(value)).is_some() {
+            if slots[slot].replace(value).is_some() {
                 return Err(Path::Key(path, &name).invalid("is given twice"));
             }
         }
@@ -134,14 +129,24 @@ impl<'a> Value<'a> {
 
     /// The fields of an object with arbitrary keys, in order.
     pub fn entries(self, path: &Path<'_>) -> Result<Vec<(Cow<'a, str>, Value<'a>)>, ApiError> {
+        let members = self.members(path)?.take(ITEMS_MAX + 1);
+        within_limit(members.collect::<Result<_, _>>()?, path)
+    }
+
+    /// The names and values in document order, including duplicates.
+    fn members(
+        self,
+        path: &Path<'_>,
+    ) -> Result<impl Iterator<Item = Result<(Cow<'a, str>, Value<'a>), ApiError>>, ApiError> {
         if self.first_byte() != b'{' {
             return Err(path.invalid("must be an object"));
         }
-        let Fields(fields) = serde_json::from_str(self.text()).map_err(|error| object_error(path, &error))?;
-        Ok(fields
-            .into_iter()
-            .map(|(name, value)| (name, Value(value)))
-            .collect())
+        let mut items = Items::of(self.0).map(Value);
+        let pairs = std::iter::from_fn(move || items.next().zip(items.next()));
+        Ok(pairs.map(|(name, value)| match name.unescaped() {
+            Ok(name) => Ok((name, value)),
+            Err(error) => Err(path.invalid(format!("has a malformed name: {}", without_position(&error)))),
+        }))
     }
 
     pub fn boolean(self, path: &Path<'_>) -> Result<bool, ApiError> {
@@ -157,22 +162,24 @@ impl<'a> Value<'a> {
         if self.first_byte() != b'[' {
             return Err(path.invalid("must be an array"));
         }
-        let Elements(elements) =
-            serde_json::from_str(self.text()).map_err(|error| path.invalid(without_position(&error)))?;
-        Ok(elements)
+        within_limit(Items::of(self.0).take(ITEMS_MAX + 1).map(Value).collect(), path)
     }
 
     pub fn string(self, path: &Path<'_>) -> Result<Cow<'a, str>, ApiError> {
         if self.first_byte() != b'"' {
             return Err(path.invalid("must be a string"));
         }
-        let unquoted = &self.text()[1..self.text().len() - 1];
-        if !unquoted.contains('\\') {
-            return Ok(Cow::Borrowed(unquoted));
-        }
-        serde_json::from_str(self.text())
-            .map(Cow::Owned)
+        self.unescaped()
             .map_err(|_| path.invalid("must be a string of Unicode characters"))
+    }
+
+    /// The text of a value that is a string.
+    fn unescaped(self) -> serde_json::Result<Cow<'a, str>> {
+        let unquoted = &self.0[1..self.0.len() - 1];
+        match unquoted.bytes().any(|it| it == b'\\') {
+            true => serde_json::from_str(self.0).map(Cow::Owned),
+            false => Ok(Cow::Borrowed(unquoted)),
+        }
     }
 
     /// A number of at most `max`, given as a decimal string or as an integer of any width. Clients with big
@@ -275,94 +282,10 @@ fn parse_amount(text: &str) -> Result<u128, String> {
     })
 }
 
-fn check_room<E: serde::de::Error>(item_count: usize) -> Result<(), E> {
-    match item_count < ITEMS_MAX {
-        true => Ok(()),
-        false => Err(E::custom(format!("has too many items: more than {ITEMS_MAX}"))),
-    }
-}
-
-fn object_error(path: &Path<'_>, error: &serde_json::Error) -> ApiError {
-    let prefix = if error.is_data() {
-        ""
-    } else {
-        "has a malformed name: "
-    };
-    path.invalid(format!("{prefix}{}", without_position(error)))
-}
-
-struct Elements<'a>(Vec<Value<'a>>);
-
-impl<'de> Deserialize<'de> for Elements<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Self(Vec::new()))
-    }
-}
-
-impl<'de> Visitor<'de> for Elements<'de> {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an array")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(mut self, mut elements: A) -> Result<Self, A::Error> {
-        while let Some(element) = elements.next_element()? {
-            check_room(self.0.len())?;
-            self.0.push(Value(element));
-        }
-        Ok(self)
-    }
-}
-
-/// The members of an object in document order, including duplicates.
-struct Fields<'a>(Vec<(Cow<'a, str>, &'a RawValue)>);
-
-impl<'de> Deserialize<'de> for Fields<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct FieldsVisitor;
-        impl<'de> Visitor<'de> for FieldsVisitor {
-            type Value = Fields<'de>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an object")
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-                let mut fields = Vec::with_capacity(8);
-                while let Some((FieldName(name), value)) = map.next_entry()? {
-                    check_room(fields.len())?;
-                    fields.push((name, value));
-                }
-                Ok(Fields(fields))
-            }
-        }
-        deserializer.deserialize_map(FieldsVisitor)
-    }
-}
-
-/// A member name, borrowed unless it contains escapes.
-struct FieldName<'a>(Cow<'a, str>);
-
-impl<'de> Deserialize<'de> for FieldName<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct FieldNameVisitor;
-        impl<'de> Visitor<'de> for FieldNameVisitor {
-            type Value = FieldName<'de>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a name")
-            }
-
-            fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Self::Value, E> {
-                Ok(FieldName(Cow::Borrowed(text)))
-            }
-
-            fn visit_str<E>(self, text: &str) -> Result<Self::Value, E> {
-                Ok(FieldName(Cow::Owned(text.to_owned())))
-            }
-        }
-        deserializer.deserialize_str(FieldNameVisitor)
+fn within_limit<T>(items: Vec<T>, path: &Path<'_>) -> Result<Vec<T>, ApiError> {
+    match items.len() <= ITEMS_MAX {
+        true => Ok(items),
+        false => Err(path.invalid(format!("has too many items: more than {ITEMS_MAX}"))),
     }
 }
 

@@ -10,6 +10,7 @@ pub mod deserializer;
 pub mod endpoint;
 mod events;
 pub mod input;
+mod items;
 pub mod params;
 mod payments;
 pub mod reply;

@@ -1,9 +1,9 @@
 //! Reads the `Idempotency-Key` header of REST and gRPC requests.
 
 use crate::error::{ApiError, ErrorLocation};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, HeaderName};
 
-const IDEMPOTENCY_KEY: &str = "idempotency-key";
+const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
 /// The idempotency key: 1 to 255 visible ASCII characters or spaces.
 pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, ApiError> {

@@ -2,11 +2,12 @@
 
 use super::number::parse_decimal;
 use crate::error::{ApiError, ErrorLocation};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, HeaderName};
 use std::time::Duration;
 
 /// Header: how long the client will wait, such as `5`, `5s` or `250ms`.
-const REQUEST_TIMEOUT: &str = "request-timeout";
+const REQUEST_TIMEOUT: HeaderName = HeaderName::from_static("request-timeout");
+const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
 /// How long the client will wait.
 pub(crate) fn rest_timeout(headers: &HeaderMap, max: Duration) -> Result<Option<Duration>, ApiError> {
@@ -37,7 +38,7 @@ pub(crate) fn rest_timeout(headers: &HeaderMap, max: Duration) -> Result<Option<
 
 /// `grpc-timeout`: up to eight digits and a unit.
 pub(crate) fn grpc_timeout(headers: &HeaderMap) -> Result<Option<Duration>, ApiError> {
-    let Some(value) = headers.get("grpc-timeout") else {
+    let Some(value) = headers.get(GRPC_TIMEOUT) else {
         return Ok(None);
     };
     let invalid_timeout = || {

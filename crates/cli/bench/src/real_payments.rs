@@ -303,6 +303,11 @@ async fn catch_up(bench: &mut Bench<'_>, admin: &AdminClient) -> Result<String> 
         .into_inner()
         .height;
     bench.wait_until_indexed().await?;
+    // A server's process metrics read the vDSO, which Valgrind has unmapped.
+    if bench.server.instructions().is_some() {
+        wait_until_idle(bench).await;
+        return Ok(String::new());
+    }
     loop {
         let (waited, metrics) = (sent_at.elapsed(), String::from_utf8(admin.download("/metrics")?)?);
         let lag_s =
@@ -317,5 +322,18 @@ async fn catch_up(bench: &mut Bench<'_>, admin: &AdminClient) -> Result<String> 
             "monitoring or the archive did not catch up within 30 minutes"
         );
         tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+async fn wait_until_idle(bench: &Bench<'_>) {
+    const INTERVAL: Duration = Duration::from_secs(3);
+    const IDLE_CORES_MAX: f64 = 0.15;
+    let started = Instant::now();
+    while started.elapsed() < CATCH_UP_TIMEOUT {
+        let before = bench.server.cpu_seconds();
+        tokio::time::sleep(INTERVAL).await;
+        if bench.server.cpu_seconds() - before < IDLE_CORES_MAX * INTERVAL.as_secs_f64() {
+            return;
+        }
     }
 }

@@ -102,7 +102,10 @@ impl<'a> Bench<'a> {
             durability,
             extra: serde_json::Map::new(),
         };
-        bench.begin_measurement()?;
+        // That workload has far more to prepare, which must not be slowed by counting.
+        if args.workload != Workload::RealPayments {
+            bench.begin_measurement()?;
+        }
         Ok(bench)
     }
 

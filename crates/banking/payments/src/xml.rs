@@ -341,6 +341,11 @@ impl<'a> Cursor<'a> {
                 Err(quick_xml::Error::Io(error)) => {
                     return Err(self.malformed_error(format!("{error} of {TOKEN_BYTES_MAX} bytes")));
                 }
+                // What follows a semicolon is advice for programmers.
+                Err(quick_xml::Error::Namespace(error)) => {
+                    let message = error.to_string();
+                    return Err(self.malformed_error(message.split(';').next().unwrap_or_default()));
+                }
                 Err(error) => return Err(self.malformed_error(error.to_string())),
             };
             match event {

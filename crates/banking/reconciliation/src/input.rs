@@ -24,6 +24,8 @@ pub const UPLOAD_BYTES_MAX: usize = 256 << 20;
 const HEAD_BYTES: u64 = 4_096;
 /// How much is read at a time.
 pub(crate) const CHUNK_BYTES: u64 = 64 << 10;
+/// No reader accepts a text, a tag or a line of nearly this size, even in UTF-16.
+const UNBROKEN_BYTES_MAX: usize = 64 << 20;
 const GZIP_SIGNATURE: &[u8] = b"\x1f\x8b";
 
 /// The limits of one file. The members of an archive count together.
@@ -257,10 +259,21 @@ impl Reader {
         let is_xml = unicode.decode_lossy(&head).trim_start().starts_with('<');
         let (mut crc, mut survey) = (Crc::new(), TextSurvey::default());
         let mut census = census::Census::default();
-        let mut chunk = head.clone();
+        let (mut chunk, mut unbroken_bytes) = (head.clone(), 0);
         while !chunk.is_empty() {
             self.content_bytes += chunk.len() as u64;
             self.check_size(self.content_bytes)?;
+            let breaks: &[u8] = if is_xml { b"<" } else { b"\n\r@" };
+            unbroken_bytes = match chunk.iter().any(|it| breaks.contains(it)) {
+                true => 0,
+                false => unbroken_bytes + chunk.len(),
+            };
+            if unbroken_bytes > UNBROKEN_BYTES_MAX {
+                return Err(StatementError::TooLarge {
+                    max: UNBROKEN_BYTES_MAX,
+                    unit: "bytes in one text, tag or line",
+                });
+            }
             crc.update(&chunk);
             if is_xml {
                 census.add_xml(&chunk);

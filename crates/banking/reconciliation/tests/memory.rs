@@ -141,3 +141,13 @@ fn a_reference_of_any_length_is_stored() {
         assert_eq!(book.breaks(NOW_NS)[0].reference, Some(text));
     }
 }
+
+#[test]
+fn an_endless_text_is_refused_before_the_rest_of_the_file_is_read() {
+    for start in ["<Document><!--", ":20:A\n:86:"] {
+        let mut file = Cursor::new(start.to_owned() + &"a".repeat(80 << 20));
+        let error = read_statements_from(&mut file, ReadLimits::STREAMED).unwrap_err();
+        assert_eq!(error.code(), "RCN-0003");
+        assert!(file.position() < 65 << 20);
+    }
+}

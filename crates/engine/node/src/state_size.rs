@@ -9,7 +9,7 @@ use controls::compliance::{Compliance, Finding};
 use ledger::{Archive, ArchiveFault, TransferFlags};
 use records::Collection;
 use state::State;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// These include the indexes, and the copy that is made of a record that changes while a snapshot is written.
 const ACCOUNT_BYTES: usize = 352;
@@ -21,10 +21,14 @@ const TEXT_COPIES: usize = 2;
 /// A problem is reported from this percentage on.
 pub(crate) const WARNING_PERCENT: u64 = 80;
 
+/// The part of the state of all shards of this process that is the evidence of open cases.
+static EVIDENCE_BYTES: AtomicU64 = AtomicU64::new(0);
+
 /// What one shard's state adds to the budget of its process.
 #[derive(Default)]
 pub(crate) struct StateSize {
     bytes: u64,
+    evidence_bytes: u64,
 }
 
 impl StateSize {
@@ -33,25 +37,30 @@ impl StateSize {
         let fixed_bytes = ledger.accounts_len() as usize * ACCOUNT_BYTES
             + (ledger.open_pendings() + ledger.scheduled_len()) * OPEN_TRANSFER_BYTES
             + records.document_count() * DOCUMENT_BYTES;
-        let text_bytes = ledger.scheduled_metadata_bytes()
-            + records.document_bytes()
-            + state.controls().compliance().open_evidence_bytes();
-        self.set((fixed_bytes + TEXT_COPIES * text_bytes) as u64);
+        let evidence_bytes = state.controls().compliance().open_evidence_bytes();
+        let text_bytes = ledger.scheduled_metadata_bytes() + records.document_bytes() + evidence_bytes;
+        self.set(
+            fixed_bytes + TEXT_COPIES * text_bytes,
+            TEXT_COPIES * evidence_bytes,
+        );
     }
 
-    fn set(&mut self, bytes: u64) {
-        if bytes != self.bytes {
-            Budget::of_process()
-                .state_bytes
-                .fetch_add(bytes.wrapping_sub(self.bytes), Relaxed);
-            self.bytes = bytes;
-        }
+    fn set(&mut self, bytes: usize, evidence_bytes: usize) {
+        replace_part(&Budget::of_process().state_bytes, &mut self.bytes, bytes as u64);
+        replace_part(&EVIDENCE_BYTES, &mut self.evidence_bytes, evidence_bytes as u64);
     }
 }
 
 impl Drop for StateSize {
     fn drop(&mut self) {
-        self.set(0);
+        self.set(0, 0);
+    }
+}
+
+fn replace_part(total: &AtomicU64, part: &mut u64, bytes: u64) {
+    if bytes != *part {
+        total.fetch_add(bytes.wrapping_sub(*part), Relaxed);
+        *part = bytes;
     }
 }
 
@@ -62,7 +71,7 @@ pub fn has_room_for_cases(compliance: &Compliance, findings: &[Finding]) -> bool
     let new_bytes: usize = new.filter_map(|it| it.evidence.as_ref()).map(String::len).sum();
     compliance.has_room_for(findings)
         && (new_bytes == 0
-            || (TEXT_COPIES * (compliance.open_evidence_bytes() + new_bytes)) as u64
+            || EVIDENCE_BYTES.load(Relaxed) + (TEXT_COPIES * new_bytes) as u64
                 <= Budget::of_process().shares.state)
 }
 
@@ -94,14 +103,16 @@ pub(crate) fn would_grow(
         // A replay writes its labels as ordinary documents.
         RequestBody::PutDocuments(_) if state.controls().recovery().is_replaying() => false,
         RequestBody::PutDocuments(documents) => documents.iter().any(|it| {
-            let stored = state.records().document(it.collection, it.key);
-            let is_longer = stored.is_none_or(|stored| stored.value.len() < it.value.len());
-            let adds_version = stored.is_some_and(|stored| stored.value != it.value)
-                && Budget::of_process().fullness() == Fullness::Exhausted;
+            let stored = || state.records().document(it.collection, it.key);
+            let is_longer = || stored().is_none_or(|stored| stored.value.len() < it.value.len());
+            let adds_version = || {
+                stored().is_some_and(|stored| stored.value != it.value)
+                    && Budget::of_process().fullness() == Fullness::Exhausted
+            };
             match it.collection {
-                Collection::AccountNumbers => is_longer,
-                Collection::AccountLabels => is_longer || adds_version,
-                Collection::PaymentMapping => adds_version,
+                Collection::AccountNumbers => is_longer(),
+                Collection::AccountLabels => is_longer() || adds_version(),
+                Collection::PaymentMapping => adds_version(),
                 _ => false,
             }
         }),

@@ -177,7 +177,7 @@ impl Gateway {
             .ok_or_else(|| AuthError::invalid_field("/operation", "there is no such operation"))?;
         let access = self.access();
         let policies = match draft {
-            Some(text) => Arc::new(self.validate_policies(text).await?),
+            Some(text) => Arc::new(self.validate_policies(request, text).await?),
             None => self.authorizer.policies(&access).ok_or(AuthError::Internal)?,
         };
         let user = access.actor_by_name(name).filter(|user| !user.is_disabled);

@@ -29,6 +29,7 @@ pub use grant::{Decision, Evaluator, Grant, Verdict};
 pub use policies::{Policies, PolicyError, Problem};
 pub use source::{
     BYTES_MAX, INTERPRETED_OPERATORS_MAX, INTERPRETED_VALUES_MAX, NESTING_MAX, OPERATORS_MAX, POLICIES_MAX,
+    compile_bytes_max,
 };
 
 /// The built-in roles.

@@ -99,6 +99,10 @@ impl Policies {
         let (mut rules, mut problems, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
         for (text, is_built_in) in [(ROLES, true), (text, false)] {
             for (position, statement) in (1..).zip(source::split_statements(text)) {
+                // Stored policies are loaded for all requests, whichever of them needs them first.
+                if validator.is_some() {
+                    budget::reserve(0).map_err(|it| PolicyError(vec![statement.problem(it.to_string())]))?;
+                }
                 let rule_compiler = RuleCompiler {
                     statement,
                     actions,

@@ -29,6 +29,7 @@ pub(crate) struct Statement<'a> {
     first_line: usize,
     nesting_depth: usize,
     operator_count: usize,
+    token_count: usize,
 }
 
 impl Statement<'_> {
@@ -55,6 +56,19 @@ impl Statement<'_> {
     }
 }
 
+/// Bounds the memory of compiling these policies. Cedar's syntax tree exists for one policy at a time, and needs most of it.
+#[must_use]
+pub fn compile_bytes_max(text: &str) -> u64 {
+    const BYTES_PER_BYTE: usize = 128;
+    const BYTES_PER_TOKEN: usize = 1_536;
+    // A longer text is refused before it is parsed.
+    if text.len() > BYTES_MAX {
+        return 0;
+    }
+    let tokens = split_statements(text).iter().map(|it| it.token_count).max();
+    (text.len() * BYTES_PER_BYTE).max(tokens.unwrap_or(0) * BYTES_PER_TOKEN) as u64
+}
+
 /// Runs `work` with at least `bytes` of free stack.
 pub(crate) fn with_stack<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(bytes, bytes, work)
@@ -74,6 +88,7 @@ pub(crate) fn split_statements(text: &str) -> Vec<Statement<'_>> {
         if start.is_none() && !is_blank {
             (start, current.first_line) = (Some(offset), line);
         }
+        current.token_count += usize::from(!is_blank);
         match token {
             b"(" | b"[" | b"{" => {
                 depth += 1;

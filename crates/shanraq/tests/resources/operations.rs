@@ -285,3 +285,19 @@ fn a_list_whose_index_cannot_fit_is_refused_before_it_is_stored() {
     assert_eq!(environment.admin.get("/v1/screening")["enabled"], false);
     assert_eq!(import(100).0, 200);
 }
+
+#[test]
+fn a_policy_whose_syntax_tree_cannot_fit_is_refused_before_it_is_parsed() {
+    let environment = Environment::start_with(Layout::Node, &[], |_| memory_setting(2_048));
+    let policies = format!(
+        "permit (principal, action, resource) when {{ [{}1].contains(2) }};",
+        "1,".repeat(250_000)
+    );
+    let (status, refusal) = environment.admin.request(
+        "",
+        "PUT",
+        "/v1/access/policies",
+        &serde_json::json!({ "policies": policies }),
+    );
+    assert_eq!((status, refusal["code"].as_str()), (413, Some("API-0080")));
+}

@@ -137,6 +137,16 @@ fn earlier_versions_of_the_mapping_and_of_labels_stop_growing() {
     assert_eq!([set_mapping(refused), rename("Anne")], [503, 503]);
     assert_eq!([set_mapping(refused - 1), rename("Anna")], [200, 200]);
     assert_eq!(book(client, 1, json!({})), "created");
+    // An upload also stores a receipt.
+    let file = "payment_id,debtor_account,creditor_account,amount,currency\n1,KZ059980000000000101,DE89370400440532013000,1.00,EUR\n";
+    let (status, outcome) = client
+        .try_request("POST", "/v1/payment-files", "content-type: text/csv", file)
+        .unwrap();
+    assert_eq!(
+        (status, outcome["receipt_id"].is_string()),
+        (200, true),
+        "{outcome}"
+    );
 }
 
 #[test]

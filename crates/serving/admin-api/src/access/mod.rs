@@ -219,10 +219,10 @@ async fn set_policies(
 ) -> RestResult<AccessChanged> {
     let update: SetPolicies = input.read(&state, &call).await?.parse()?;
     reserve_for_policies(&update.policies).await?;
-    let warnings = state
+    let set = state
         .gateway
-        .set_policies(call.auth_request(), update.policies, update.instead_of)
-        .await?;
+        .set_policies(call.auth_request(), update.policies, update.instead_of);
+    let warnings = api::service::memory::before_changes(async { Ok(set.await?) }).await?;
     done_response_with_warnings(warnings)
 }
 
@@ -480,8 +480,12 @@ async fn me(state: ApiState, call: Call, input: Input) -> RestResult<Me<'static>
     })
 }
 
-/// Compiling policies cannot be interrupted, so its memory is reserved first.
+/// Compiling a policy cannot be interrupted, so its memory is reserved first. Stored policies are compiled at every start, and
+/// must then fit beside a full state.
 async fn reserve_for_policies(text: &str) -> Result<(), api::ApiError> {
-    const COMPILED_BYTES_PER_BYTE: u64 = 128;
-    api::service::memory::reserve_before_changes(text.len() as u64 * COMPILED_BYTES_PER_BYTE).await
+    let available_bytes = budget::Budget::of_process().shares.limit / 3;
+    match policy::compile_bytes_max(text) {
+        bytes if bytes > available_bytes => Err(budget::Refusal::TooLarge { available_bytes }.into()),
+        bytes => api::service::memory::reserve_before_changes(bytes).await,
+    }
 }

@@ -106,7 +106,11 @@ async fn set_mapping(
 ) -> RestResult<PaymentMapping> {
     let SetPaymentMapping { mapping } = input.read(&state, &call).await?.parse_with_nulls()?;
     api::service::memory::reserve_before_changes(Mapping::parse_bytes_max(&mapping) as u64).await?;
-    Mapping::parse(&mapping, MAPPING_NAME).map_err(|error| ApiError::from(&error))?;
+    let validate = move || match Mapping::parse(&mapping, MAPPING_NAME) {
+        Ok(_) => Ok(mapping),
+        Err(error) => Err(ApiError::from(&error)),
+    };
+    let mapping = state.plan_workers.run(call.deadline, validate).await?;
     state.gateway.set_mapping(call.auth_request(), &mapping).await?;
     let stored = state.gateway.mapping_for_import()?;
     json_response(&payment_mapping(stored.ok_or(ApiError::Internal)?))

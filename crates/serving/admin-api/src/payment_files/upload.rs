@@ -107,17 +107,24 @@ impl Upload {
         let mut count = 0;
         file.walk(&mut |event| {
             count += u32::from(matches!(event, WalkEvent::Payment(_)));
-            Ok(())
+            match count > PAYMENTS_MAX {
+                true => Err(PaymentsError::Content(payments::LocatedError::new(
+                    0,
+                    "",
+                    "too many payments",
+                ))),
+                false => Ok(()),
+            }
         })
-        .map_err(invalid)?;
-        if count > PAYMENTS_MAX {
-            return Err(ApiError::InvalidFile {
+        .map_err(|error| match count > PAYMENTS_MAX {
+            true => ApiError::InvalidFile {
                 detail: format!(
-                    "the file has {count} payments, and the limit is {PAYMENTS_MAX}; use `shanraq payment-file import`"
+                    "the file has more than {PAYMENTS_MAX} payments; use `shanraq payment-file import`"
                 ),
                 line: None,
-            });
-        }
+            },
+            false => invalid(error),
+        })?;
         Ok((file, count))
     }
 

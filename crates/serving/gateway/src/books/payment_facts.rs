@@ -14,6 +14,8 @@ use records::Collection;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+const ROWS_PER_STEP: usize = 32;
+
 /// How long another shard waits for the holders that only shard 0 knows.
 const FIRST_SHARD_WAIT_MAX: Duration = Duration::from_millis(500);
 
@@ -86,8 +88,12 @@ impl Gateway {
         request.note_revealed(rows.iter().map(|it| &it.transfer));
         let former_names = self.former_names(holders.keys(), rows)?;
         let mut wanted = BTreeSet::new();
-        for row in rows.iter_mut() {
+        for (number, row) in (1..).zip(rows.iter_mut()) {
             budget::pause().await;
+            // Reading nested metadata takes long but keeps no memory, and this thread also serves payments.
+            if number % ROWS_PER_STEP == 0 {
+                tokio::task::yield_now().await;
+            }
             let facts = self.facts_of(row, &ancestry, &holders, &former_names);
             for (id, party) in account_ids(&row.transfer)
                 .into_iter()

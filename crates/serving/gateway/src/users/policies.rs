@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 impl Gateway {
     /// Validates policies and replaces the current ones. With `expected_current`, the current ones must match it.
-    /// Returns warnings.
+    /// Returns warnings. It calls [`budget::begin_changes`] once the policies are checked.
     pub async fn set_policies(
         &self,
         request: Request<'_>,
         text: String,
         expected_current: Option<String>,
     ) -> Result<Vec<String>, AuthError> {
-        let new_policies = Arc::new(self.validate_policies(text.clone()).await?);
+        let new_policies = Arc::new(self.validate_policies(request, text.clone()).await?);
         let change = Change::SetPolicies {
             instead_of: expected_current,
             text,
@@ -36,6 +36,7 @@ impl Gateway {
                     false => Err(SubmitError::PreconditionFailed.into()),
                 }
             };
+            budget::begin_changes().map_err(node::ReadError::from)?;
             match self.manage_access(request, plan).await {
                 Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
                 result => break result?,
@@ -89,7 +90,7 @@ impl Gateway {
                     deadline,
                 ))
             };
-            node::run_query(check).await??;
+            self.await_read(deadline, node::run_query(check)).await??;
         }
         Ok(Some(manager.actor.clone()))
     }
@@ -121,13 +122,18 @@ impl Gateway {
     }
 
     /// Compiles the `policies` field of a request, below commit priority.
-    pub(crate) async fn validate_policies(&self, text: String) -> Result<Policies, AuthError> {
+    pub(crate) async fn validate_policies(
+        &self,
+        request: Request<'_>,
+        text: String,
+    ) -> Result<Policies, AuthError> {
         let actions = self.authorizer.policy_actions();
         let validate = move || {
             Policies::validate(&text, &actions)
                 .map_err(|error| AuthError::invalid_field("/policies", error.to_string()))
         };
-        node::run_query(move || Ok(validate())).await?
+        self.await_read(request.deadline, node::run_query(move || Ok(validate())))
+            .await?
     }
 
     /// Warnings about invalid or questionable parts of the stored policies, which still apply.

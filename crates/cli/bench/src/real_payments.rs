@@ -327,7 +327,8 @@ async fn catch_up(bench: &mut Bench<'_>, admin: &AdminClient) -> Result<String> 
 
 async fn wait_until_idle(bench: &Bench<'_>) {
     const INTERVAL: Duration = Duration::from_secs(3);
-    const IDLE_CORES_MAX: f64 = 0.15;
+    // Under Callgrind, the timers of an idle server take a fifth of a core.
+    const IDLE_CORES_MAX: f64 = 0.4;
     let started = Instant::now();
     while started.elapsed() < CATCH_UP_TIMEOUT {
         let before = bench.server.cpu_seconds();

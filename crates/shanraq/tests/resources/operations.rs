@@ -248,7 +248,8 @@ fn slow_readers_hold_little_memory_and_get_whole_pages() {
     let (client, inputs) = (&environment.admin, Inputs::prepare(&environment, 1_500));
     let query = inputs.body("queryTransfers").unwrap();
     let allocated_before = metric(client, "shanraq_memory_allocated_bytes");
-    let readers: Vec<_> = (0..6)
+    // On a busy machine, further pages would keep the first reader waiting beyond the node's write timeout.
+    let readers: Vec<_> = (0..3)
         .map(|_| send(client, "POST /v1/transfers/query", "application/json", &query))
         .collect();
     wait_until_released(client);

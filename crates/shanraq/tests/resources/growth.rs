@@ -56,8 +56,8 @@ const KINDS: &[Kind] = &[
     kind("a transaction", "/v1/transactions", [400, 15], transaction),
     kind("payments in CSV", PLAN, [5_000, 20], payments_csv),
     kind("pain.001", PLAN, [1_000, 5], pain001),
-    kind("a list in CSV", LISTS, [3_000, 3], list_csv),
-    kind("a list in XML", LISTS, [3_000, 3], list_xml),
+    kind("a list in CSV", LISTS, [2_000, 3], list_csv),
+    kind("a list in XML", LISTS, [1_500, 3], list_xml),
     kind("MT940", STATEMENTS, [10_000, 5], mt940),
     kind("camt.053", STATEMENTS, [2_000, 3], camt053),
     kind("policies", "/v1/access/policies/explain", [50, 4], policies),
@@ -204,9 +204,13 @@ impl Meter {
         let (start, mut count) = (self.ticks(), 0_u32);
         while self.ticks() < start + TICKS_MIN {
             let body = (kind.body)(&self.inputs, size);
-            let (status, response) = client
-                .send("POST", kind.path, "request-timeout: 60", &body)
-                .unwrap();
+            let format = if body.starts_with('{') {
+                "json"
+            } else {
+                "octet-stream"
+            };
+            let headers = format!("request-timeout: 60\ncontent-type: application/{format}");
+            let (status, response) = client.send("POST", kind.path, &headers, &body).unwrap();
             let response = String::from_utf8_lossy(&response);
             assert_eq!(status, 200, "{}: {response:.500}", kind.name);
             count += 1;

@@ -224,7 +224,7 @@ impl Inputs {
             }
             "placeLegalHold" => {
                 let accounts = Value::from_iter(self.payees().take(1_000).map(|id| id.to_string()));
-                json!({ "name": format!("hold-{}", self.new_ids(1).start), "reason": "r".repeat(1_000), "account_ids": accounts })
+                json!({ "name": format!("hold_{}", self.new_ids(1).start), "reason": "r".repeat(1_000), "account_ids": accounts })
             }
             "explainPolicy" => {
                 json!({ "name": "admin", "operation": "createTransfers", "policies": policies(self.items / 9, 40) })

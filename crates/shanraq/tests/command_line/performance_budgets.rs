@@ -33,11 +33,9 @@ const BUDGETS: &[Budget] = &[
 #[test]
 #[ignore = "slow: runs the binary"]
 fn allocations_per_transfer_are_within_budget() {
-    let without_load = count_allocations("rest", 1);
     for budget in BUDGETS {
         assert_within(budget.workload, "allocations", budget.allocations, || {
-            (count_allocations(budget.workload, budget.transfers) - without_load)
-                / f64::from(budget.transfers)
+            count_allocations(budget.workload, budget.transfers) / f64::from(budget.transfers)
         });
     }
 }
@@ -69,20 +67,32 @@ pub(super) fn assert_within(workload: &str, unit: &str, limit: f64, measure: imp
     panic!("{workload}: measured {counts:.3?} {unit} per transfer, but the budget is {limit}");
 }
 
-/// The allocations in the whole life of a node, from the statistics that mimalloc prints at exit.
+/// What a node allocates beyond one that lives as long and books a single transfer.
 fn count_allocations(workload: &str, transfers: u32) -> f64 {
     let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log");
-    let mut serve = serve_command(&directory.path().join("data"));
-    let mut node = Node::start_with_log(serve.env("MIMALLOC_SHOW_STATS", "1"), &log);
-    run(&format!(
-        "bench --json --workload {workload} --transfers {transfers} --address {}",
-        node.address
-    ))
-    .json();
-    node.signal("TERM");
-    assert!(wait_for_exit(&mut node.child).success());
-    let log = std::fs::read_to_string(log).unwrap();
+    let loads = [("idle", "rest", 1), ("loaded", workload, transfers)];
+    let logs = loads.map(|(name, ..)| directory.path().join(format!("{name}.log")));
+    let nodes = [0, 1].map(|index| {
+        let mut serve = serve_command(&directory.path().join(loads[index].0));
+        Node::start_with_log(serve.env("MIMALLOC_SHOW_STATS", "1"), &logs[index])
+    });
+    for (node, (_, workload, transfers)) in nodes.iter().zip(loads) {
+        run(&format!(
+            "bench --json --workload {workload} --transfers {transfers} --address {}",
+            node.address
+        ))
+        .json();
+    }
+    nodes.iter().for_each(|node| node.signal("TERM"));
+    for mut node in nodes {
+        assert!(wait_for_exit(&mut node.child).success());
+    }
+    let [idle, loaded] = logs.map(|log| allocations_in(&std::fs::read_to_string(log).unwrap()));
+    loaded - idle
+}
+
+/// The allocations in the whole life of a node, from the statistics that mimalloc prints at exit.
+fn allocations_in(log: &str) -> f64 {
     let size_classes = log.lines().filter(|line| line.trim_start().starts_with("bin "));
     let count: f64 = size_classes.map(parse_count).sum();
     assert!(count > 0.0, "mimalloc printed no counts:\n{log}");

@@ -141,6 +141,8 @@ fn call_grpc(client: &Client, inputs: &Inputs, method: &str) -> Outcomes {
 
 /// `OPERATIONS` can name the operations to call. `further_accounts` keep paying each other meanwhile.
 fn call_every_operation(limit_mib: u64, items: usize, further_accounts: u128) {
+    // A report that is cut short begins with the standard output.
+    std::panic::set_hook(Box::new(|failure| println!("{failure}")));
     let mut environment =
         Environment::start_with(Layout::Shards(2), Control::ALL, |_| memory_setting(limit_mib));
     let admin = environment.admin.clone();
@@ -162,7 +164,7 @@ fn call_every_operation(limit_mib: u64, items: usize, further_accounts: u128) {
             started.elapsed(),
             load.take_longest_gap()
         );
-        println!("{line}");
+        eprintln!("{line}");
         let has_failed = outcomes.iter().any(|(status, (_, detail))| {
             *status == 0 || *status == 500 && !detail.contains("was interrupted")
         });

@@ -223,6 +223,7 @@ impl ControlGenerator {
             15 if model.last_timestamp > controls.closed_before => ComplianceSetting::ClosePeriod {
                 cutoff: model.last_timestamp.0,
                 name: String::new(),
+                days: None,
             },
             _ => return None,
         };

@@ -274,6 +274,12 @@ impl Book {
             .collect()
     }
 
+    /// Whether any open break is of this day or an earlier one.
+    #[must_use]
+    pub fn has_breaks_until(&self, day: Date) -> bool {
+        self.open.values().any(|open| open.finding.item.date <= day)
+    }
+
     /// The ids of the open breaks in ascending order.
     pub fn break_ids(&self) -> impl Iterator<Item = u64> {
         self.open.keys().copied()

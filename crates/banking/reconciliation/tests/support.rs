@@ -81,6 +81,7 @@ pub fn camt(closing: &str, entries: &str) -> String {
 /// The ledger's mirror of a statement entry of `cents`.
 pub fn transfer(transfer_id: u128, day: i8, cents: i64, references: &[&str]) -> LedgerEntry {
     LedgerEntry {
+        backdated_days: 0,
         transfer_id,
         amount: cents.unsigned_abs().into(),
         side: if cents < 0 { Side::Credit } else { Side::Debit },

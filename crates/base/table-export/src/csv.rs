@@ -23,7 +23,7 @@ impl CsvWriter {
     pub fn row(&mut self, cells: &[Cell]) {
         let field = |cell: &Cell| match cell.decimal_places() {
             Some(_) => cell.as_str().replace('.', self.decimal_mark),
-            None if cell.as_str().is_empty() => String::new(),
+            None if cell.as_str().is_empty() || cell.date_serial().is_some() => cell.as_str().to_owned(),
             None => format!("\"{}\"", protect(cell.as_str()).replace('"', "\"\"")),
         };
         let fields: Vec<String> = cells.iter().map(field).collect();

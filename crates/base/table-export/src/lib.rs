@@ -6,6 +6,8 @@ mod csv;
 mod xlsx;
 mod zip;
 
+use jiff::civil::{Date, DateTime};
+
 /// Spreadsheets round numbers to this many digits.
 const EXACT_DIGITS_MAX: usize = 15;
 
@@ -41,6 +43,8 @@ pub enum Cell {
     Text(String),
     /// A decimal such as `-1250.50`. It is written as text if it is malformed, or if a spreadsheet would round it.
     Number(String),
+    /// A day such as `2026-11-30`, or a minute such as `2026-11-30 14:05`. It is written as text if it is malformed.
+    Date(String),
 }
 
 impl Cell {
@@ -62,8 +66,21 @@ impl Cell {
     }
 
     pub fn as_str(&self) -> &str {
-        let (Self::Text(text) | Self::Number(text)) = self;
+        let (Self::Text(text) | Self::Number(text) | Self::Date(text)) = self;
         text
+    }
+
+    /// The days since 30 December 1899 by which spreadsheets store a date, and whether it has a time.
+    fn date_serial(&self) -> Option<(f64, bool)> {
+        let Self::Date(text) = self else { return None };
+        let has_time = text.contains(' ');
+        let time = match has_time {
+            true => DateTime::strptime("%F %R", text).ok()?,
+            false => Date::strptime("%F", text).ok()?.into(),
+        };
+        let since = time.duration_since(jiff::civil::date(1899, 12, 30).into());
+        // Excel counts a day that 1900 lacked.
+        (time.year() > 1900).then_some((since.as_secs_f64() / 86_400.0, has_time))
     }
 
     /// `None` unless this is a number that a spreadsheet holds exactly.
@@ -149,6 +166,8 @@ mod tests {
             (Cell::text("MAR1"), r#""=""MAR1""""#),
             (Cell::text("=1+1"), r#""'=1+1""#),
             (Cell::text("a,=b"), r#""a,'=b""#),
+            (Cell::Date("2026-11-30".to_owned()), "2026-11-30"),
+            (Cell::Date("=1+1".to_owned()), r#""'=1+1""#),
             (Cell::amount(-5, 2), "-0,05"),
             (Cell::amount(10_u64.pow(15), 0), r#""=""1000000000000000""""#),
         ] {
@@ -166,7 +185,13 @@ mod tests {
         let mut writer = TableWriter::new(Format::Xlsx, &[20]);
         let mut file = writer.take();
         assert!(file.starts_with(b"PK"));
-        writer.row(&[Cell::text("<1>"), Cell::amount(1250, 2)]).unwrap();
+        writer
+            .row(&[
+                Cell::text("<1>"),
+                Cell::amount(1250, 2),
+                Cell::Date("2026-11-30 18:00".to_owned()),
+            ])
+            .unwrap();
         file.extend(writer.finish());
         let name = b"sheet1.xml";
         let start = file.windows(name.len()).position(|it| it == name).unwrap() + name.len();
@@ -175,7 +200,9 @@ mod tests {
             .read_to_string(&mut sheet)
             .unwrap();
         assert!(
-            sheet.contains("&lt;1&gt;</t>") && sheet.contains("<v>12.50</v>"),
+            sheet.contains("&lt;1&gt;</t>")
+                && sheet.contains("<v>12.50</v>")
+                && sheet.contains("<v>46356.75</v>"),
             "{sheet}"
         );
     }

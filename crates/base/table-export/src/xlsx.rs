@@ -68,11 +68,17 @@ impl Workbook {
             .enumerate()
             .filter(|(_, cell)| !cell.as_str().is_empty())
         {
-            let places = cell.decimal_places();
-            let style = 2 * places.map_or(0, |places| places + 1) + usize::from(is_bold);
+            let number = cell
+                .decimal_places()
+                .map(|places| (places, cell.as_str().to_owned()));
+            let date = cell
+                .date_serial()
+                .map(|(days, has_time)| (EXACT_DIGITS_MAX + usize::from(has_time), days.to_string()));
+            let value = number.or(date);
+            let style = 2 * value.as_ref().map_or(0, |(format, _)| format + 1) + usize::from(is_bold);
             xml += &format!("<c r='{}{}' s='{style}'", column_name(column), self.row_count);
-            xml += &match places {
-                Some(_) => format!("><v>{}</v></c>", cell.as_str()),
+            xml += &match value {
+                Some((_, number)) => format!("><v>{number}</v></c>"),
                 None => format!(
                     " t='inlineStr'><is><t xml:space='preserve'>{}</t></is></c>",
                     escape(cell.as_str())
@@ -144,7 +150,7 @@ fn relationships(targets: &[(&str, &str)]) -> String {
     xml + "</Relationships>"
 }
 
-/// A regular and a bold style for text, then for each number of decimal places.
+/// A regular and a bold style for text, then for each number of decimal places, for a day and for a minute.
 fn styles() -> String {
     let pair = |id: usize| {
         [0, 1]
@@ -153,9 +159,10 @@ fn styles() -> String {
     };
     let mut formats = String::new();
     let mut styles = pair(0);
-    for places in 0..EXACT_DIGITS_MAX {
-        let id = FIRST_NUMBER_FORMAT + places;
-        formats += &format!("<numFmt numFmtId='{id}' formatCode='#,##{:.places$}'/>", 0.0);
+    let numbers = (0..EXACT_DIGITS_MAX).map(|places| format!("#,##{:.places$}", 0.0));
+    let dates = ["yyyy\\-mm\\-dd", "yyyy\\-mm\\-dd hh:mm"].map(str::to_owned);
+    for (id, code) in (FIRST_NUMBER_FORMAT..).zip(numbers.chain(dates)) {
+        formats += &format!("<numFmt numFmtId='{id}' formatCode='{code}'/>");
         styles += &pair(id);
     }
     let font = "<sz val='11'/><name val='Calibri'/>";

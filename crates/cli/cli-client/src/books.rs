@@ -294,6 +294,7 @@ impl BooksClient {
             Refund::Transfer(original) | Refund::AllLegs(original) => self.client.post_as(
                 &format!("/v1/transfers/{original}/reversal"),
                 &CreateReversal {
+                    accounting_date: None,
                     id,
                     whole_transaction: matches!(refund, Refund::AllLegs(_)).then_some(true),
                     metadata,
@@ -302,6 +303,7 @@ impl BooksClient {
             Refund::Transaction(original) => self.client.post_as(
                 &format!("/v1/transactions/{original}/reversal"),
                 &CreateReversal {
+                    accounting_date: None,
                     id,
                     whole_transaction: None,
                     metadata,

@@ -297,8 +297,8 @@ impl Service {
         Ok(compute(move || book.prove(&debits)).await?)
     }
 
-    /// The bank's zone, for the records of earlier releases, which name none.
-    fn booking_zone(&self) -> TimeZone {
+    /// The bank's zone, as far as the controls know it.
+    pub(crate) fn booking_zone(&self) -> TimeZone {
         let controls = self.node.controls();
         let name = controls
             .compliance()
@@ -330,10 +330,11 @@ impl Service {
     ) -> Result<ImportDraft, ComplianceError> {
         let ancestry = Ancestry::of(&self.node, &transfers).await?;
         let import = import.clone();
+        let calendar = self.own_calendar();
         let add = move || -> Result<ImportDraft, ReconcileError> {
             budget::checkpoint()?;
             for view in &transfers {
-                let entry = entries::described(import.account, &import.options, view, &ancestry);
+                let entry = entries::described(import.account, &import.options, &calendar, view, &ancestry);
                 draft.add_transfers(&[entry])?;
             }
             Ok(draft)

@@ -6,10 +6,12 @@
 
 #![deny(missing_docs)]
 
+mod accounting_calendar;
 mod bank_accounts;
 mod books;
 mod coverage;
 mod customers;
+mod dated_books;
 mod facts;
 mod integrity;
 mod list_changes;
@@ -20,12 +22,14 @@ mod rescreen;
 mod screener;
 mod stats;
 
+pub use accounting_calendar::AccountingCalendar;
 pub use books::StatementImport;
 pub use coverage::{Coverage, NameCount};
+pub use dated_books::{CodeTotals, DatedBooks, Posted, sum_by_code};
 pub use facts::outdated_edition;
 pub use monitoring::BookedText;
 pub use names::names_somebody_new;
-pub use periods::{ClosedLedger, ClosedLine};
+pub use periods::{ClosedLedger, ClosedLine, DatedFigures};
 pub use rescreen::FINDINGS_PER_COMMAND;
 pub use screener::{Evidence, ListUpdate, PreparedUpdate, Screener, Subject, SubjectText, summarize_list};
 

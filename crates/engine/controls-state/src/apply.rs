@@ -1,6 +1,8 @@
 //! Applies commands that have passed [`Controls::refusal`].
 
-use crate::compliance::{ComplianceAction, Stamp, customer_freeze_item, freeze_item, removal_item};
+use crate::compliance::{
+    ComplianceAction, ComplianceSetting, Stamp, customer_freeze_item, freeze_item, removal_item,
+};
 use crate::content::ExternalValue;
 use crate::privacy::PrivacyAction;
 use crate::refusal::is_approver;
@@ -230,7 +232,12 @@ impl Controls {
             Setting::Allow(_) => return,
             Setting::BeginReplay(list) => self.recovery.begin_replay(actor, list),
             Setting::WaiveReplay => self.recovery.end_replays(),
-            Setting::Compliance(setting) => self.compliance.set(now.0, actor, setting),
+            Setting::Compliance(setting) => {
+                self.compliance.set(now.0, actor, setting);
+                if matches!(setting, ComplianceSetting::ClosePeriod { .. }) {
+                    self.outdate_closed_dates(now);
+                }
+            }
             Setting::Privacy(setting) => self.privacy.set(Stamp { by: actor, at: now.0 }, setting),
         }
         self.outdate_proposals(now, &setting.item());

@@ -190,6 +190,11 @@ impl Command {
             Action::Compliance(ComplianceAction::ConfirmHit { customers, .. }) if !customers.is_empty() => {
                 ledger::PARTIES_SINCE
             }
+            Action::Compliance(
+                ComplianceAction::KeepTimeZone(_)
+                | ComplianceAction::RecordTrialBalance { seal: Some(_), .. },
+            )
+            | Action::Recovery(RecoveryAction::RecordRebooking(_)) => crate::compliance::ACCOUNTING_SINCE,
             Action::EndReview { .. } => crate::REVIEWS_SINCE,
             Action::Propose(new) if !new.wait.is_disclosed() => crate::REVIEWS_SINCE,
             Action::Compliance(action) if action.needs_review_rules() => crate::REVIEWS_SINCE,

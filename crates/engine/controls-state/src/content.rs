@@ -141,6 +141,9 @@ impl Setting {
         match self {
             Self::Audit { settings, .. } if settings.suspends() => crate::suspensions::SUSPENSIONS_SINCE,
             Self::Approval(_) | Self::Audit { .. } => ledger::CONTROLS_SINCE,
+            Self::Compliance(setting) if setting.needs_accounting_rules() => {
+                crate::compliance::ACCOUNTING_SINCE
+            }
             Self::Compliance(setting) if setting.uses_time_zone() => crate::TIME_ZONE_SINCE,
             Self::Compliance(ComplianceSetting::ClearHit { .. } | ComplianceSetting::ReopenHit { .. }) => {
                 crate::compliance::DECISIONS_SINCE
@@ -175,6 +178,28 @@ impl Content {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("strings and numbers always serialize to JSON")
+    }
+
+    /// The cut-off, if it closes a period.
+    #[must_use]
+    pub fn cutoff(&self) -> Option<u64> {
+        match self {
+            Self::Setting(Setting::Compliance(ComplianceSetting::ClosePeriod { cutoff, .. })) => {
+                Some(*cutoff)
+            }
+            _ => None,
+        }
+    }
+
+    /// What it relies on without changing it.
+    pub(crate) fn premises(&self) -> &'static [&'static str] {
+        use crate::compliance::{CHART_ITEM, RATES_ITEM, SETTINGS_ITEM, TIME_ZONE_ITEM};
+        match self {
+            Self::Setting(Setting::Compliance(ComplianceSetting::ClosePeriod { days: Some(_), .. })) => {
+                &[CHART_ITEM, RATES_ITEM, SETTINGS_ITEM, TIME_ZONE_ITEM]
+            }
+            _ => &[],
+        }
     }
 
     /// Whether the maker must repeat the request after its approval.

@@ -9,6 +9,7 @@
 
 #![deny(missing_docs)]
 
+pub mod accounting_dates;
 mod apply;
 mod audit;
 mod audit_intents;

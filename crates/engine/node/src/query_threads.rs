@@ -182,7 +182,11 @@ mod tests {
         let (release, released) = mpsc::channel();
         pool.spawn_blocking(move || released.recv());
         let budget = Box::leak(Box::new(Budget::new(Shares::new(1 << 34, 1))));
-        (pool, release, Allowance::new(budget, Class::Other, Phase::Changing))
+        (
+            pool,
+            release,
+            Allowance::new(budget, Class::Other, Phase::Changing),
+        )
     }
 
     #[tokio::test]

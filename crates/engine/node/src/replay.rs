@@ -10,8 +10,8 @@ use controls::compliance::Stamp;
 use controls::recovery::Stop;
 use data_encoding::BASE64;
 use ledger::{
-    Account, AccountId, CreateTransferResult, EncryptedMetadata, Events, LedgerDescription, Transfer,
-    TransferId,
+    Account, AccountId, CreateTransferResult, EncryptedMetadata, Events, LedgerDescription, TimestampNs,
+    Transfer, TransferId,
 };
 pub use shards::Origin;
 use shards::codec::{self, enum_codec, struct_codec};
@@ -72,6 +72,26 @@ enum_codec! {
         7 => Expired(id),
         8 => Labeled(account, label),
         9 => Numbered { account, hash, number },
+    }
+}
+
+/// A replayed transfer as it is stored, and when it was first booked. The journal stores lists of these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rebooked {
+    pub transfer: Transfer,
+    pub first_booked_at: TimestampNs,
+}
+struct_codec! { Rebooked { transfer, first_booked_at } }
+
+impl Rebooked {
+    #[must_use]
+    pub fn encode_list(list: &[Self]) -> Vec<u8> {
+        codec::encode(&list.to_vec())
+    }
+
+    #[must_use]
+    pub fn decode_list(bytes: &[u8]) -> Option<Vec<Self>> {
+        codec::decode(bytes).ok()
     }
 }
 

@@ -18,7 +18,7 @@ pub use documents::{
     Collection, Command, DOCUMENTS_PER_COMMAND_MAX, Document, PutDocument, SHARED_DURABILITY_SINCE,
 };
 pub use numbers::{ACCOUNT_NUMBERS_SINCE, NumberEntry};
-pub use refunds::{RefundRefusal, is_refundable, refund_of};
+pub use refunds::{DATED_REFUNDS_SINCE, RefundRefusal, is_refundable, refund_of};
 pub use snapshot::RestoreError;
 pub use versions::EarlierVersion;
 

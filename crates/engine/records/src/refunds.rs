@@ -10,6 +10,9 @@ use ledger::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
+/// From this rules version on, a refund may have `user_data_64` and `user_data_32`, which hold its accounting date.
+pub const DATED_REFUNDS_SINCE: u32 = 10;
+
 /// Why transfers are not valid refunds. They are then not applied, and their ids stay unused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefundRefusal {
@@ -129,10 +132,13 @@ impl Records {
             else {
                 return Ok(Some(RefundRefusal::NotRefundable));
             };
-            let expected = Transfer {
+            let mut expected = Transfer {
                 flags: refund.flags & TransferFlags::LINKED,
                 ..refund_of(&original, refund.id, refund.amount)
             };
+            if ledger.rules_version() >= DATED_REFUNDS_SINCE {
+                (expected.user_data_64, expected.user_data_32) = (refund.user_data_64, refund.user_data_32);
+            }
             if !is_refundable(&original) || *refund != expected {
                 return Ok(Some(RefundRefusal::NotRefundable));
             }

@@ -143,7 +143,7 @@ impl State {
         chain: &Events<Transfer>,
     ) -> Result<Option<CreateTransferResult>, ArchiveFault> {
         let mut guard = ExactAmounts {
-            closed_before: TimestampNs(self.controls.compliance().closed_before()),
+            closed_before: TimestampNs(self.controls.compliance().closed_to_replay_before()),
             chain: chain.events.iter(),
         };
         let (replies, shortfall) = self.ledger.preview_guarded(archive, &mut guard, now, chain)?;

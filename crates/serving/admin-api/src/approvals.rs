@@ -198,6 +198,17 @@ async fn approve(
         params::uint64("id", Some(&input.path_value))?,
         body.parse()?.hash.0,
     );
+    let visible = state.gateway.proposal(call.auth_request(), id).await?;
+    if let Some(cutoff) = visible
+        .proposal
+        .request
+        .content
+        .cutoff()
+        .filter(|_| visible.obstacle.is_none())
+    {
+        // Entries may have been booked since the maker saw the checklist.
+        crate::compliance::close_checklist::require_closable(&state, &call, cutoff).await?;
+    }
     let proposal = state.gateway.approve(call.auth_request(), id, hash).await?;
     json_response(&proposal_with_content(&state, &proposal, 0)?)
 }

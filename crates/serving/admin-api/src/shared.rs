@@ -5,7 +5,7 @@ use api::error::{ApiError, ErrorLocation};
 use api::rest::params;
 use api::service::call::Call;
 use api::service::state::ApiState;
-use ledger::ActorId;
+use ledger::{ActorId, TimestampNs};
 use node::SystemClock;
 use payments::{PeriodError, StatementPeriod};
 use std::time::Instant;
@@ -41,6 +41,26 @@ pub(crate) fn parse_period(
     let zone = zone.or(bank.name.as_deref());
     let now = SystemClock::wall_clock_now().max(state.gateway.ledger_time());
     StatementPeriod::parse(bounds, zone, now).map_err(to_error)
+}
+
+/// Like [`parse_period`], by the days of the financial reports: a closed day keeps the zone in which it was closed.
+pub(crate) fn parse_accounting_period(
+    state: &ApiState,
+    [from, to]: [Option<&str>; 2],
+    to_error: impl FnOnce(PeriodError) -> ApiError,
+) -> Result<StatementPeriod, ApiError> {
+    let mut period = parse_period(state, [from, to], None, to_error)?;
+    let calendar = state.gateway.accounting_calendar()?;
+    let day = |text: Option<&str>| jiff::civil::Date::strptime("%F", text?.trim()).ok();
+    if let Some(last) = day(to) {
+        let now = SystemClock::wall_clock_now().max(state.gateway.ledger_time());
+        let end = calendar.end_of(last).max(TimestampNs(1));
+        (period.to, period.is_shortened) = (end.min(now), end > now);
+    }
+    if let Some(first) = day(from) {
+        period.from = TimestampNs(calendar.before(first).0 + 1).min(period.to);
+    }
+    Ok(period)
 }
 
 /// Waits for compliance work until the request's deadline.

@@ -50,6 +50,7 @@ const AREAS: &[fn() -> Vec<Endpoint>] = &[
     compliance::periods::endpoints,
     compliance::time_zone::endpoints,
     reports::endpoints,
+    reports::settings::endpoints,
     recovery::endpoints,
     privacy::endpoints,
     privacy::persons::endpoints,

@@ -131,6 +131,9 @@ pub struct StoredProposal {
     /// The SHA-256 hash of the payment file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file_sha256: Option<String>,
+    /// For the close of a period: its cut-off, in nanoseconds since 1970. Review `getCloseChecklist` before you approve.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cutoff: Option<Uint64>,
     /// What changes.
     pub changes: Vec<ProposedChange>,
     /// The number of proposed transfers.

@@ -51,6 +51,8 @@ pub struct PaymentFacts {
     /// Whether its two accounts were paired by position, so that neither is the other's counterparty.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pooled: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accounting_date: Option<String>,
 }
 
 impl PaymentFacts {

@@ -1,6 +1,6 @@
 //! The chart of accounts and the financial reports.
 
-use crate::values::{AccountName, Decimal, SignedDecimal, Uint64};
+use crate::values::{AccountName, Decimal, ShortText, SignedDecimal, Uint64};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +29,12 @@ impl ReportKind {
         Self::GeneralLedger,
     ];
 
+    /// Whether it groups its lines by account type.
+    #[must_use]
+    pub fn is_statement(self) -> bool {
+        matches!(self, Self::BalanceSheet | Self::IncomeStatement)
+    }
+
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
@@ -53,12 +59,74 @@ pub struct ChartAccount {
     pub name: AccountName,
     /// `asset`, `liability`, `equity`, `income` or `expense`.
     pub account_type: String,
+    /// For an asset or a liability: the code under which a fiscal balance sheet shows the accounts whose balance has the opposite
+    /// sign, such as overdrafts. Its own code nets them. By default, they get a line on the other side.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub opposite_code: Option<u32>,
+}
+
+/// How the bank presents its books. A closed period keeps its settings.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AccountingSettings {
+    /// The month in which the fiscal year starts, from 1 to 12.
+    pub first_month: u32,
+    /// The currency of the reports that cover all ledgers, such as `EUR`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reporting_currency: Option<ShortText>,
+    /// The name that heads each report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bank_name: Option<AccountName>,
+}
+
+/// The price of one unit of a currency in the reporting currency, from a day on.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ExchangeRate {
+    /// Such as `USD`.
+    pub currency: ShortText,
+    /// Such as 2026-11-30.
+    pub day: ShortText,
+    /// A positive decimal of at most 18 digits, such as `0.9214`.
+    pub rate: ShortText,
+}
+
+/// Exchange rates into the reporting currency.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ExchangeRates {
+    /// At most 1,000.
+    pub rates: Vec<ExchangeRate>,
+}
+
+/// The figures of the period before that of a report.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PriorPeriod {
+    /// Its first time, in nanoseconds since 1970.
+    pub from: Uint64,
+    /// Its last time.
+    pub to: Uint64,
+    /// The lines, in groups.
+    pub sections: Vec<ReportSection>,
+    /// Like the report's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result: Option<SignedDecimal>,
+}
+
+named_enum! {
+    /// Why a line of a fiscal report is not simply the sum of its code.
+    LineRole {
+        Opposite = "opposite",
+        RetainedEarnings = "retained_earnings",
+        YearResult = "year_result",
+        TranslationDifference = "translation_difference",
+    }
 }
 
 /// One page of a financial report. Amounts are posted ones, in minor units.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct FinancialReport {
-    /// The ledger's number.
+    /// The ledger's number, or 0 for all ledgers.
     pub ledger: u32,
     /// The ledger's currency, if it has one.
     pub currency: String,
@@ -68,7 +136,7 @@ pub struct FinancialReport {
     pub from: Uint64,
     /// The period's last time. Send it as `to` for further pages.
     pub to: Uint64,
-    /// The bank's time zone.
+    /// The zone of its days: the bank's, or that of the close.
     pub time_zone: String,
     /// Whether the whole period is closed, so that amounts and classification are final.
     pub closed: bool,
@@ -84,6 +152,19 @@ pub struct FinancialReport {
     /// Continues the report, even after an empty page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_page: Option<String>,
+    /// The bank's name, if the accounting settings have one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bank_name: Option<String>,
+    /// True if the period was closed, but lost history has left the books with other figures than were sealed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub differs_from_seal: bool,
+    /// With `prior=true`: the balance sheet at the end of the previous fiscal year, or the income statement of the preceding period
+    /// of the same length. Absent if there is no such period, or if it lacks an exchange rate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prior: Option<PriorPeriod>,
+    /// In a report on all ledgers: the rates at its end.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rates: Vec<ExchangeRate>,
 }
 
 /// A group of lines.
@@ -101,8 +182,13 @@ pub struct ReportSection {
 /// An account code, or a single account.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ReportLine {
-    /// The account code.
+    /// The account code, or 0 for a derived line.
     pub code: u32,
+    /// `opposite` for the accounts whose balance has the opposite sign. A derived line is `retained_earnings`, `year_result` or
+    /// `translation_difference`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub role: Option<LineRole>,
     /// Present for a single account.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub account_id: Option<Decimal>,
@@ -136,6 +222,9 @@ pub struct ReportEntry {
     pub timestamp: Uint64,
     /// When it counts in the reports.
     pub accounting_time: Uint64,
+    /// The day of that time.
+    #[serde(default)]
+    pub accounting_date: String,
     /// The debited account.
     pub debit: ReportParty,
     /// The credited account.

@@ -110,6 +110,7 @@ fn a_missing_or_malformed_amount_is_an_error() {
 fn a_request_omits_absent_fields_and_embeds_its_metadata() {
     let text = |metadata| {
         serde_json::to_string(&transfers::CreateReversal {
+            accounting_date: None,
             id: Id(7),
             whole_transaction: None,
             metadata,

@@ -43,6 +43,9 @@ pub struct CreateTransaction {
     /// The day on which it counts in the financial reports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accounting_date: Option<String>,
+    /// Whether it moves a year's result to equity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub closing_entry: Option<bool>,
 }
 
 /// How much of one transfer of a transaction to capture or refund.
@@ -128,14 +131,4 @@ pub struct StoredTransaction {
     /// Why the metadata cannot be read, such as `erased`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata_withheld: Option<String>,
-}
-
-/// The `user_data_64` of a transfer that has an accounting date. Part of the stored format.
-pub const ACCOUNTING_DATE_MARKER: u64 = u64::from_be_bytes(*b"\xffACCDATE");
-
-/// The last second of the accounting date that a transfer's user data states, in nanoseconds since 1970.
-#[must_use]
-pub fn stated_accounting_time(user_data_64: u128, user_data_32: u32) -> Option<u64> {
-    (user_data_64 == u128::from(ACCOUNTING_DATE_MARKER) && user_data_32 != 0)
-        .then(|| u64::from(user_data_32) * 1_000_000_000)
 }

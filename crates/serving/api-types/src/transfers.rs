@@ -51,6 +51,9 @@ pub struct CreateReversal {
     /// For a transfer: whether to also reverse all transfers that are linked with it. Default: false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub whole_transaction: Option<bool>,
+    /// The day on which the reversal counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accounting_date: Option<String>,
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,

@@ -233,6 +233,7 @@ pub const GET_ACCOUNT_BALANCE: Action =
 /// An import must be able to read the schedule, as well as the history.
 pub const SCHEDULED_TRANSFERS: Action =
     Action::new(Permission::ReadBooks, "scheduledTransfers").with_targets(ACCOUNTS_AND_TRANSFERS);
+pub const CLOSE_PERIOD: Action = Action::new(Permission::CloseBooks, "closePeriod");
 /// Also decides who may reject another user's proposal.
 pub const APPROVE_PROPOSAL: Action = Action::new(Permission::Approve, "approveProposal");
 /// Also decides who sees the proposals of other users.

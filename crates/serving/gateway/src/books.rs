@@ -51,7 +51,9 @@ pub(crate) use documents::decrypt;
 pub use event_cursor::EventCursor;
 pub use events::{EVENT_TYPES, Event, EventPage, EventQuery, EventSubject, FailedTransfer};
 pub use feed::{Feed, FeedBlock, FeedBody, FeedEntry, FeedEvent, FeedOptions};
-pub use financial_reports::{DatedEntry, Movement, Posted, ReportCursor, ReportPage, ReportScope};
+pub use financial_reports::{
+    ClosingEntry, DatedEntry, LedgerFigures, Movement, ReportCursor, ReportPage, ReportScope,
+};
 pub use follow_up::{FollowUp, LegAmount};
 pub use idempotency::RequestKey;
 pub use labels::{AccountLabel, LabeledAccount};

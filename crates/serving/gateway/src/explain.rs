@@ -97,6 +97,7 @@ impl TrialRequest {
     #[must_use]
     pub fn event(&self) -> Event {
         Event {
+            backdated_days: 0,
             ledger: self.ledger.unwrap_or(0),
             amount: self.amount.unwrap_or(0),
             code: self.code.unwrap_or(0),

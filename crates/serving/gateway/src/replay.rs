@@ -7,16 +7,17 @@ use crate::compliance_work::{holder, payment_subjects};
 use crate::gateway::unexpected_reply;
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
-use compliance::Subject;
-use controls::compliance::{ComplianceAction, Target};
-use controls::recovery::{RecoveryAction, ReplayList};
+use compliance::{AccountingCalendar, Subject};
+use controls::compliance::{ACCOUNTING_SINCE, ComplianceAction, Target};
+use controls::recovery::{Rebooking, RecoveryAction, ReplayList};
 use controls::{Action, Refusal, Setting};
 use evidence::record::SubjectKind;
 use ledger::{
-    AccountFlags, AccountId, ActorId, EncryptedMetadata, EventMetadata, Events, Transfer, TransferFlags,
+    AccountFlags, AccountId, ActorId, EncryptedMetadata, EventMetadata, Events, TimestampNs, Transfer,
+    TransferFlags,
 };
 use node::replay::{
-    DIFFERENT_CHAIN, Effect, KEY_REUSED, Proof, Step, StepResult, comparison_chain, hash_all,
+    DIFFERENT_CHAIN, Effect, KEY_REUSED, Proof, Rebooked, Step, StepResult, comparison_chain, hash_all,
 };
 use node::{Preconditions, Reply, RequestBody, SubmitError, TransferRecord};
 use records::{Collection, PutDocument};
@@ -180,10 +181,82 @@ impl Gateway {
                 break;
             }
         }
+        Box::pin(self.record_first_bookings(request, &proofs, &results)).await?;
         if let Some(release) = release {
             self.release_write(release, None, request.deadline).await?;
         }
         Ok(results)
+    }
+
+    /// Lets the posted transfers count on their original day. A repeated replay records what an interruption has left out.
+    async fn record_first_bookings(
+        &self,
+        request: Request<'_>,
+        proofs: &[Proof],
+        results: &[Option<StepResult>],
+    ) -> Result<(), AuthError> {
+        let mut booked = Vec::new();
+        for (Proof { step, .. }, result) in proofs.iter().zip(results) {
+            let transfers = match (&step.effect, result) {
+                (Effect::Transfers { chain, .. }, Some(StepResult::Done | StepResult::Exists)) => {
+                    &chain.events[..]
+                }
+                (Effect::Executed(transfer), Some(StepResult::Done | StepResult::Exists)) => {
+                    std::slice::from_ref(transfer)
+                }
+                _ => &[],
+            };
+            // A transfer that this step only schedules counts when it runs.
+            let runs_now = |it: &Transfer| {
+                matches!(step.effect, Effect::Executed(_)) || !it.flags.contains(TransferFlags::SCHEDULED)
+            };
+            let times = transfers.iter().zip(step.origin.at.0..);
+            booked.extend(
+                times
+                    .filter(|(it, _)| runs_now(it))
+                    .map(|(it, at)| (it.id, TimestampNs(at))),
+            );
+        }
+        if !self.all_nodes_have_rules(ACCOUNTING_SINCE) {
+            return Ok(());
+        }
+        for booked in booked.chunks(ledger::EVENTS_PER_REQUEST_MAX) {
+            let ids = booked.iter().map(|(id, _)| *id).collect();
+            let mut list = Vec::new();
+            for (record, &(_, first_booked_at)) in
+                self.node.transfer_records(ids).await?.into_iter().zip(booked)
+            {
+                if let TransferRecord::Applied(transfer, _) = record
+                    && records::is_refundable(&transfer)
+                    && transfer.timestamp > first_booked_at
+                {
+                    list.push(Rebooked {
+                        transfer,
+                        first_booked_at,
+                    });
+                }
+            }
+            let earliest = list
+                .iter()
+                .map(|it| AccountingCalendar::earliest_time(&it.transfer, it.first_booked_at))
+                .min();
+            let Some((earliest, latest)) = earliest.zip(list.iter().map(|it| it.transfer.timestamp.0).max())
+            else {
+                continue;
+            };
+            self.require_rules(ACCOUNTING_SINCE)?;
+            let action = Action::Recovery(RecoveryAction::RecordRebooking(Rebooking {
+                earliest,
+                latest,
+                is_carried: false,
+            }));
+            let command = controls::Command {
+                attachment: Rebooked::encode_list(&list).into(),
+                ..controls::Command::new(0, action)
+            };
+            self.command_as_system(request, command).await?;
+        }
+        Ok(())
     }
 
     /// The ids that the steps would create, and that are in use.
@@ -252,7 +325,16 @@ impl Gateway {
     }
 
     pub(crate) async fn act_as_system(&self, request: Request<'_>, action: Action) -> Result<(), AuthError> {
-        let body = RequestBody::Controls(Box::new(controls::Command::new(0, action)));
+        self.command_as_system(request, controls::Command::new(0, action))
+            .await
+    }
+
+    async fn command_as_system(
+        &self,
+        request: Request<'_>,
+        command: controls::Command,
+    ) -> Result<(), AuthError> {
+        let body = RequestBody::Controls(Box::new(command));
         let pending = self.enqueue(request, ActorId(0), body, Preconditions::default())?;
         self.await_reply(pending, request.deadline).await.map(drop)
     }

@@ -2,7 +2,9 @@
 
 use crate::{AuthError, Gateway, Request};
 use arc_swap::ArcSwapOption;
-use controls::compliance::{Calendar, Caps, ComplianceAction, ComplianceSetting, LimitSubject};
+use controls::compliance::{
+    ACCOUNTING_SINCE, Calendar, Caps, ComplianceAction, ComplianceSetting, LimitSubject,
+};
 use jiff::tz::TimeZone;
 use ledger::TimestampNs;
 use serde::Deserialize;
@@ -110,6 +112,31 @@ impl Gateway {
             .map_err(|_| AuthError::OutcomeUnknown)
     }
 
+    /// Lets the entries and closes so far keep their days, before the zone becomes `next`.
+    async fn keep_zone(&self, request: Request<'_>, next: &str) -> Result<(), AuthError> {
+        let name = self.time_zone()?.name.unwrap_or_else(|| "UTC".to_owned());
+        let is_kept = self.node.controls().compliance().first_zone().is_some();
+        if is_kept || name == next || !self.all_nodes_have_rules(ACCOUNTING_SINCE) {
+            return Ok(());
+        }
+        let action = controls::Action::Compliance(ComplianceAction::KeepTimeZone(name));
+        self.act(request, action).await.map(drop)
+    }
+
+    pub(crate) async fn keep_zone_before_mapping(
+        &self,
+        request: Request<'_>,
+        text: &str,
+    ) -> Result<(), AuthError> {
+        match self.time_zone()?.is_set {
+            true => Ok(()),
+            false => {
+                self.keep_zone(request, zone_in_mapping(text).as_deref().unwrap_or("UTC"))
+                    .await
+            }
+        }
+    }
+
     /// Sets the time zone by its IANA name.
     pub async fn set_time_zone(&self, request: Request<'_>, name: &str) -> Result<(), AuthError> {
         self.require_all_books(request)?;
@@ -123,6 +150,7 @@ impl Gateway {
         let calendar = calendar.ok_or_else(|| {
             AuthError::invalid_field("/time_zone", "must be UTC or a name such as Asia/Almaty")
         })?;
+        self.keep_zone(request, calendar.name()).await?;
         self.set_compliance(request, ComplianceSetting::TimeZone(calendar))
             .await
     }

@@ -34,7 +34,7 @@ pub enum Target {
     Ledger,
     /// `resource`, `context.account` and `context.flags`.
     Account,
-    /// `resource`, and `amount`, `code`, `debit`, `credit` and `flags` of `context`.
+    /// `resource`, and `amount`, `code`, `backdated_days`, `debit`, `credit` and `flags` of `context`.
     Transfer,
 }
 
@@ -72,6 +72,7 @@ type Flags = {
 type RequestContext = {
     amount: Long,
     code: Long,
+    backdated_days: Long,
     flags: Flags,
     debit: Party,
     credit: Party,

@@ -12,6 +12,8 @@ pub struct Event {
     pub amount: u128,
     /// The transfer's code.
     pub code: u16,
+    /// How many days before its booking the transfer's accounting date is.
+    pub backdated_days: u16,
     /// The transfer's flags.
     pub flags: Flags,
     /// The account that a transfer debits.
@@ -66,7 +68,7 @@ pub struct Environment {
 /// The fields of an [`Event`] that are known when one decision covers many records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KnownFields {
-    /// Everything but the amount, the code, the credited account and whether the transfer is scheduled.
+    /// Everything but the amount, the code, the accounting date, the credited account and whether the transfer is scheduled.
     DebitedAccount,
     /// Like `DebitedAccount`, except that only the id of the debited or read account is known.
     AccountId,
@@ -86,6 +88,7 @@ impl KnownFields {
             F::CreditOwner,
             F::CreditCode,
             F::Scheduled,
+            F::BackdatedDays,
         ];
         transfer_fields.iter().chain(account_details).copied().collect()
     }
@@ -113,6 +116,7 @@ pub(crate) enum Field {
     Closing,
     Imported,
     Scheduled,
+    BackdatedDays,
 }
 
 /// The Cedar type of a field.
@@ -130,12 +134,13 @@ pub(crate) const NUMBER_MAX: u128 = i64::MAX as u128;
 
 impl Field {
     #[rustfmt::skip]
-    pub(crate) const ALL: [Self; 19] = [
+    pub(crate) const ALL: [Self; 20] = [
         Self::Ledger, Self::Amount, Self::Code,
         Self::DebitId, Self::DebitOwner, Self::DebitCode,
         Self::CreditId, Self::CreditOwner, Self::CreditCode,
         Self::AccountId, Self::AccountOwner, Self::AccountCode,
         Self::Pending, Self::Post, Self::Void, Self::Balancing, Self::Closing, Self::Imported, Self::Scheduled,
+        Self::BackdatedDays,
     ];
 
     /// The field's path in policy text, its type and its maximum value.
@@ -161,6 +166,7 @@ impl Field {
             Self::Closing => ("context.flags.closing", FieldType::Flag, 1),
             Self::Imported => ("context.flags.imported", FieldType::Flag, 1),
             Self::Scheduled => ("context.flags.scheduled", FieldType::Flag, 1),
+            Self::BackdatedDays => ("context.backdated_days", FieldType::Number, u16::MAX.into()),
         }
     }
 
@@ -244,6 +250,7 @@ impl Event {
             Field::Closing => self.flags.closing.into(),
             Field::Imported => self.flags.imported.into(),
             Field::Scheduled => self.flags.scheduled.into(),
+            Field::BackdatedDays => self.backdated_days.into(),
         }
     }
 
@@ -269,6 +276,7 @@ impl Event {
             Field::Closing => self.flags.closing = value != 0,
             Field::Imported => self.flags.imported = value != 0,
             Field::Scheduled => self.flags.scheduled = value != 0,
+            Field::BackdatedDays => self.backdated_days = value as u16,
         }
     }
 

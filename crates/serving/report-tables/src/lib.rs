@@ -1,7 +1,8 @@
 //! Lays a financial report out as rows, for the console, the command line and spreadsheets. This crate computes no figure.
 
 use api_types::reports::{
-    FinancialReport, ReportAmounts, ReportEntry, ReportKind, ReportParty, ReportSection, UNCLASSIFIED,
+    FinancialReport, LineRole, ReportAmounts, ReportEntry, ReportKind, ReportLine, ReportParty,
+    ReportSection, UNCLASSIFIED,
 };
 use api_types::values::{Decimal, SignedDecimal, Uint64};
 use jiff::Timestamp;
@@ -28,6 +29,8 @@ pub enum RowKind {
     Header,
     /// A section's name or a total.
     Summary,
+    /// A line that no account code has, such as retained earnings.
+    Derived,
     Code(u32),
     Account(Decimal),
     Transfer(Decimal),
@@ -76,35 +79,58 @@ impl Layout<'_> {
     /// The notes and column names that start a document, followed by [`Self::further_rows`].
     pub fn first_rows(&self) -> Vec<Row> {
         let report = self.report;
-        let start = if report.from.0 > 1 {
-            format!("{} – ", self.time(report.from, "%F %R"))
-        } else {
-            String::new()
+        let title = match report.ledger {
+            0 => format!(
+                "{}, {}, {}",
+                self.label(self.kind.name()),
+                self.label("consolidated"),
+                report.currency
+            ),
+            ledger => format!(
+                "{}, {} {ledger} {}",
+                self.label(self.kind.name()),
+                self.label("ledger"),
+                report.currency
+            ),
         };
-        let title = format!(
-            "{}, {} {} {}",
-            self.label(self.kind.name()),
-            self.label("ledger"),
-            report.ledger,
-            report.currency
-        );
-        let mut rows = vec![
-            Row::note(title),
-            Row::note(format!(
-                "{start}{} ({})",
-                self.time(report.to, "%F %R"),
-                report.time_zone
-            )),
-            Row::note(self.label(if report.closed { "closed" } else { "open" })),
-        ];
+        // A reader that ignores the byte order mark also ignores the first cell's quotes, so the name does not go there.
+        let mut rows = vec![Row::note(title)];
+        rows.extend(report.bank_name.clone().map(Row::note));
+        rows.push(Row::note(format!(
+            "{} ({})",
+            self.span(report.from, report.to, "%F %R"),
+            report.time_zone
+        )));
+        rows.push(Row::note(self.label(
+            match (report.differs_from_seal, report.closed) {
+                (true, _) => "differs",
+                (false, true) => "closed",
+                (false, false) => "open",
+            },
+        )));
+        for it in &report.rates {
+            rows.push(Row::note(format!(
+                "1 {} = {} {} ({})",
+                it.currency.0, it.rate.0, report.currency, it.day.0
+            )));
+        }
         if report.restricted {
             rows.push(Row::note(self.label("restricted")));
         }
         if report.sections.iter().any(|it| it.name == UNCLASSIFIED) {
             rows.push(Row::note(self.label("incomplete")));
         }
-        if self.is_statement() {
-            rows.push(self.header(&["code", "name", "amount"], &[]));
+        if self.kind.is_statement() {
+            let mut header = self.header(&["code", "name", "amount"], &[]);
+            let prior = report.prior.as_ref();
+            header.cells.extend(prior.map(|it| {
+                Cell::Text(format!(
+                    "{} {}",
+                    self.label("prior"),
+                    self.span(it.from, it.to, "%F")
+                ))
+            }));
+            rows.push(header);
         } else if !report.sections.is_empty() {
             let ids: &[&str] = if self.kind == ReportKind::TrialBalance {
                 &[]
@@ -133,20 +159,25 @@ impl Layout<'_> {
             .iter()
             .flat_map(|it| self.section(it))
             .collect();
+        let prior = self.report.prior.as_ref();
         if let Some(result) = self.report.result {
             let key = if self.kind == ReportKind::BalanceSheet {
                 "funding"
             } else {
                 "net-income"
             };
-            rows.push(self.summary(key, vec![self.money(result)]));
+            let results = [result].into_iter().chain(prior.and_then(|it| it.result));
+            rows.push(self.summary(key, results.map(|it| self.money(it)).collect()));
         }
         rows.extend(self.report.entries.iter().map(|it| self.entry(it)));
         rows
     }
 
-    fn is_statement(&self) -> bool {
-        matches!(self.kind, ReportKind::BalanceSheet | ReportKind::IncomeStatement)
+    fn span(&self, from: Uint64, to: Uint64, format: &str) -> String {
+        match from.0 > 1 {
+            true => format!("{} – {}", self.time(from, format), self.time(to, format)),
+            false => self.time(to, format),
+        }
     }
 
     fn label(&self, key: &str) -> String {
@@ -181,7 +212,7 @@ impl Layout<'_> {
     }
 
     fn figures(&self, amounts: &ReportAmounts) -> Vec<Cell> {
-        match self.is_statement() {
+        match self.kind.is_statement() {
             true => vec![self.money(amounts.amount)],
             false => [amounts.opening, amounts.debits, amounts.credits, amounts.closing]
                 .map(|it| self.money(it))
@@ -189,31 +220,56 @@ impl Layout<'_> {
         }
     }
 
-    fn section(&self, section: &ReportSection) -> Vec<Row> {
-        let mut rows = Vec::new();
-        if self.is_statement() {
-            rows.push(self.summary(&section.name, vec![Cell::EMPTY]));
-        }
-        for line in &section.lines {
-            let id = line.account_id.map(Cell::text);
-            let name = id
+    fn line(&self, line: &ReportLine, figures: Vec<Cell>) -> Row {
+        let id = line.account_id.map(Cell::text);
+        let name = match line.role {
+            None => id
                 .clone()
                 .filter(|_| line.name.is_empty())
-                .unwrap_or_else(|| Cell::text(&line.name));
-            let mut cells = vec![Cell::text(line.code), name];
-            cells.extend(self.figures(&line.amounts));
-            cells.extend(id.filter(|_| self.has_ids));
-            rows.push(Row {
-                kind: line.account_id.map_or(RowKind::Code(line.code), RowKind::Account),
-                cells,
-            });
+                .unwrap_or_else(|| Cell::text(&line.name)),
+            Some(LineRole::Opposite) => Cell::Text(format!("{} ({})", line.name, self.label("opposite"))),
+            Some(derived) => Cell::Text(self.label(derived.name())),
+        };
+        let (kind, code) = match (line.account_id, line.code) {
+            (_, 0) => (RowKind::Derived, Cell::EMPTY),
+            (Some(id), code) => (RowKind::Account(id), Cell::text(code)),
+            (None, code) => (RowKind::Code(code), Cell::text(code)),
+        };
+        let mut cells = [vec![code, name], figures].concat();
+        cells.extend(id.filter(|_| self.has_ids));
+        Row { kind, cells }
+    }
+
+    fn section(&self, section: &ReportSection) -> Vec<Row> {
+        let mut rows = Vec::new();
+        if self.kind.is_statement() {
+            rows.push(self.summary(&section.name, vec![Cell::EMPTY]));
         }
-        rows.extend(
-            section
-                .total
+        let mut prior_sections = self.report.prior.iter().flat_map(|it| &it.sections);
+        let prior = prior_sections.find(|it| it.name == section.name);
+        let mut prior_lines = Vec::from_iter(prior.into_iter().flat_map(|it| &it.lines));
+        for line in &section.lines {
+            let mut figures = self.figures(&line.amounts);
+            if let Some(index) = prior_lines
                 .iter()
-                .map(|total| self.summary("total", self.figures(total))),
-        );
+                .position(|it| (it.code, it.role) == (line.code, line.role))
+            {
+                figures.push(self.money(prior_lines.remove(index).amounts.amount));
+            }
+            rows.push(self.line(line, figures));
+        }
+        for line in prior_lines {
+            rows.push(self.line(line, vec![Cell::EMPTY, self.money(line.amounts.amount)]));
+        }
+        if let Some(total) = &section.total {
+            let mut figures = self.figures(total);
+            figures.extend(
+                prior
+                    .and_then(|it| it.total.as_ref())
+                    .map(|it| self.money(it.amount)),
+            );
+            rows.push(self.summary("total", figures));
+        }
         rows
     }
 
@@ -226,12 +282,16 @@ impl Layout<'_> {
             }
         };
         let mut cells = vec![
-            Cell::Text(self.time(entry.accounting_time, "%F")),
+            Cell::Date(match entry.accounting_date.as_str() {
+                // An earlier release sends only the time.
+                "" => self.time(entry.accounting_time, "%F"),
+                day => day.to_owned(),
+            }),
             Cell::text(&entry.description),
             party(&entry.debit),
             party(&entry.credit),
             Cell::amount(entry.amount, self.report.scale.into()),
-            Cell::Text(self.time(entry.timestamp, "%F %R")),
+            Cell::Date(self.time(entry.timestamp, "%F %R")),
         ];
         if self.has_ids {
             cells

@@ -1,8 +1,10 @@
 //! `shanraq period`: closes accounting periods, and shows their trial balances.
 
-use crate::output::{self, format_time, print_line};
+use crate::output::{self, format_time, given_parameters, print_line};
 use anyhow::{Context, Result};
-use api_types::compliance::periods::{ClosePeriod, ClosedPeriod, PeriodList, PeriodSummary};
+use api_types::compliance::periods::{
+    CloseChecklist, ClosePeriod, ClosedPeriod, CodeFigures, PeriodList, PeriodSummary,
+};
 use api_types::values::AccountName;
 use clap::{Args, Subcommand};
 use remote::admin_client::AdminClient;
@@ -22,11 +24,16 @@ pub struct PeriodArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
+    /// Show what a close would seal, refuse and warn of. Exits with 2 if it would be refused.
+    Check {
+        /// The period's last month (2026-11), day (2026-11-30) or time (RFC 3339), or `now`.
+        through: String,
+    },
     /// Fix a cut-off and its trial balance, for all ledgers and for good. Exits with 2 if a ledger does not balance.
     Close {
         /// The period's last month (2026-11), day (2026-11-30) or time (RFC 3339), or `now`.
         through: String,
-        /// The zone of a month or a day, such as Asia/Almaty. Default: the bank's time zone.
+        /// The zone of a month or a day, such as Asia/Almaty. It must agree with the bank's time zone, which is the default.
         #[arg(long)]
         time_zone: Option<String>,
         /// A name for the period. Default: its last month, day or time.
@@ -38,21 +45,35 @@ enum Action {
     },
     /// List the closed periods, newest first.
     List,
-    /// Show a closed period's trial balance.
+    /// Show a closed period's trial balance. Exits with 2 if it does not balance, or differs from its seal.
     Show {
         /// The period's name, or its cut-off in nanoseconds. Default: the newest.
         period: Option<String>,
     },
 }
 
-/// Runs the command. Returns false if a ledger does not balance.
+/// Runs the command. Returns false if the books need attention.
 pub fn run(args: &PeriodArgs) -> Result<bool> {
-    let (client, json) = (AdminClient::new(&args.remote)?, args.remote.json);
+    let (client, json) = (AdminClient::new(&args.remote)?.for_long_work(), args.remote.json);
     let cutoff = match &args.action {
         Action::List => {
             let list = client.get_as::<PeriodList>(PATH)?;
             return output::print_with_times(&list.json_items().into(), &["cutoff", "closed"], json)
                 .map(|()| true);
+        }
+        Action::Check { through } => {
+            let checklist = client.get_as::<CloseChecklist>(&checklist_path(through))?;
+            if json {
+                println!("{:#}", checklist.json);
+            } else {
+                print_line(&format!(
+                    "through {} ({})",
+                    checklist.last_day, checklist.time_zone
+                ));
+                print_figures(&checklist.figures, &args.remote)?;
+                warnings(&checklist).iter().for_each(|line| print_line(line));
+            }
+            return Ok(!checklist.has_chart || checklist.unclassified_codes.is_empty());
         }
         Action::Show { period } => {
             let list = client.get_as::<PeriodList>(PATH)?;
@@ -72,6 +93,10 @@ pub fn run(args: &PeriodArgs) -> Result<bool> {
             name,
             yes,
         } => {
+            // The close itself reports whatever is wrong with the request, also on a node that has no checklist.
+            if let Ok(checklist) = client.get_as::<CloseChecklist>(&checklist_path(through)) {
+                warnings(&checklist).iter().for_each(|line| eprintln!("{line}"));
+            }
             crate::terminal::confirm(*yes, &format!("Close all ledgers through {through}, for good?"))?;
             let body = ClosePeriod {
                 through: through.clone(),
@@ -92,7 +117,58 @@ pub fn run(args: &PeriodArgs) -> Result<bool> {
         true => println!("{:#}", period.json),
         false => print_period(&period, &args.remote)?,
     }
-    Ok(period.ledgers.iter().all(|ledger| ledger.balanced))
+    Ok(period.ledgers.iter().all(|ledger| ledger.balanced) && !period.differs_from_seal)
+}
+
+fn checklist_path(through: &str) -> String {
+    let query = given_parameters(&[("through", Some(through))]);
+    format!("/v1/close-checklist?{}", query.trim_end_matches('&'))
+}
+
+fn warnings(checklist: &CloseChecklist) -> Vec<String> {
+    fn listing(text: &str, items: &[impl ToString]) -> Option<String> {
+        let items: Vec<String> = items.iter().map(ToString::to_string).collect();
+        (!items.is_empty()).then(|| format!("{text}: {}", items.join(", ")))
+    }
+    let unclassified = match checklist.has_chart {
+        true => "error: the chart of accounts lacks the codes",
+        false => "warning: without a chart of accounts, the period will never classify the codes",
+    };
+    let lines = [
+        listing(unclassified, &checklist.unclassified_codes),
+        listing(
+            "warning: the close outdates these proposals, which are dated in the period",
+            &checklist.dated_proposals,
+        ),
+        listing(
+            "warning: breaks are open on the accounts",
+            &checklist.accounts_with_breaks,
+        ),
+        listing(
+            "warning: the last day has no exchange rate for",
+            &checklist.currencies_without_rate,
+        ),
+        checklist
+            .awaits_replay
+            .then(|| "warning: lost history has not been replayed in full".to_owned()),
+    ];
+    lines.into_iter().flatten().collect()
+}
+
+fn print_figures(figures: &[CodeFigures], remote: &RemoteArgs) -> Result<()> {
+    let descriptions = remote.connect()?.ledger_descriptions()?;
+    for lines in figures.chunk_by(|one, next| one.ledger == next.ledger) {
+        let description = descriptions.get(&lines[0].ledger);
+        let (scale, currency) = description.map_or((0, ""), |it| (it.scale as u8, &it.currency));
+        print_line(&format!("ledger {}, by accounting date", lines[0].ledger));
+        println!("  {:>6} {:>24} {:>24}", "code", "debits", "credits");
+        for line in lines {
+            let [debits, credits] =
+                [line.debits, line.credits].map(|it| output::format_amount(it.0, scale, currency));
+            print_line(&format!("  {:>6} {debits:>24} {credits:>24}", line.code));
+        }
+    }
+    Ok(())
 }
 
 fn print_period(period: &ClosedPeriod, remote: &RemoteArgs) -> Result<()> {
@@ -105,6 +181,14 @@ fn print_period(period: &ClosedPeriod, remote: &RemoteArgs) -> Result<()> {
         )
         .trim_end(),
     );
+    if let Some(seal) = &period.summary.seal {
+        println!("seal {seal}");
+        if period.differs_from_seal {
+            println!("THE BOOKS DIFFER FROM THE SEAL: lost history was not replayed in full");
+        }
+        print_figures(&period.figures, remote)?;
+        println!("\nby booking time");
+    }
     if let Some(sha256) = &period.summary.sha256 {
         println!("sha256 {sha256}");
     }

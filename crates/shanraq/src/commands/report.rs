@@ -3,7 +3,9 @@
 use crate::output::{given_parameters, print_line};
 use anyhow::{Context, Result, bail, ensure};
 use api_types::ledgers::LedgerList;
-use api_types::reports::{ChartOfAccounts, FinancialReport, ReportKind};
+use api_types::reports::{
+    AccountingSettings, ChartOfAccounts, ExchangeRate, ExchangeRates, FinancialReport, ReportKind,
+};
 use clap::{Args, Subcommand};
 use durable_file::{Mode, PendingFile};
 use remote::account_lookup::AccountArg;
@@ -41,11 +43,32 @@ enum Action {
         #[arg(long, value_name = "FILE")]
         set: Option<PathBuf>,
     },
+    /// Show or change the fiscal year, the reporting currency and the bank's name.
+    Settings {
+        /// The month in which the fiscal year starts.
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..=12))]
+        first_month: Option<u32>,
+        /// The currency of the reports on all ledgers.
+        #[arg(long)]
+        reporting_currency: Option<String>,
+        /// The name that heads each report.
+        #[arg(long)]
+        bank_name: Option<String>,
+    },
+    /// Show the exchange rates into the reporting currency, or store those of a day.
+    Rates {
+        /// Such as 2026-11-30. Default: show the latest rates.
+        #[arg(long)]
+        day: Option<String>,
+        /// The prices of one unit to store, such as USD=0.9214.
+        #[arg(value_name = "CURRENCY=RATE", requires = "day")]
+        rates: Vec<String>,
+    },
 }
 
 #[derive(Debug, Args)]
 struct Scope {
-    /// The ledger's currency or number.
+    /// The ledger's currency or number, or `all` for a balance sheet or an income statement in the reporting currency.
     #[arg(long)]
     ledger: String,
     /// The first day, such as 2026-11-01. A balance sheet has none. Default: the beginning.
@@ -60,6 +83,10 @@ struct Scope {
     /// For `accounts` and `general-ledger`: only the account with this id or IBAN.
     #[arg(long)]
     account: Option<AccountArg>,
+    /// `fiscal` derives retained earnings, leaves out closing entries, nets nothing and adds the prior period. Default: `fiscal`,
+    /// but `cumulative` with --json.
+    #[arg(long, value_parser = ["fiscal", "cumulative"])]
+    presentation: Option<String>,
     /// Write a file for Excel, whose name ends in .xlsx or .csv.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -73,6 +100,23 @@ pub fn run(args: &ReportArgs) -> Result<()> {
         Action::TrialBalance(scope) => (ReportKind::TrialBalance, scope),
         Action::Accounts(scope) => (ReportKind::Accounts, scope),
         Action::GeneralLedger(scope) => (ReportKind::GeneralLedger, scope),
+        Action::Settings {
+            first_month,
+            reporting_currency,
+            bank_name,
+        } => {
+            let change = |it: &mut AccountingSettings| {
+                it.first_month = first_month.unwrap_or(it.first_month);
+                it.reporting_currency = reporting_currency
+                    .as_deref()
+                    .map(Into::into)
+                    .or(it.reporting_currency.take());
+                it.bank_name = bank_name.as_deref().map(Into::into).or(it.bank_name.take());
+            };
+            let is_change = first_month.is_some() || reporting_currency.is_some() || bank_name.is_some();
+            return settings(&args.remote, is_change.then_some(change));
+        }
+        Action::Rates { day, rates } => return exchange_rates(&args.remote, day.as_deref(), rates),
         Action::Chart { set } => {
             return chart(
                 &AdminClient::new(&args.remote)?.for_long_work(),
@@ -120,6 +164,65 @@ fn chart(client: &AdminClient, replacement: Option<&Path>, json: bool) -> Result
     Ok(())
 }
 
+fn settings(remote: &RemoteArgs, change: Option<impl FnOnce(&mut AccountingSettings)>) -> Result<()> {
+    const PATH: &str = "/v1/accounting-settings";
+    let client = AdminClient::new(remote)?;
+    let mut settings = client.get_as::<AccountingSettings>(PATH)?;
+    if let Some(change) = change {
+        change(&mut settings.body);
+        settings = client.put_as(PATH, &settings.body)?;
+    }
+    if remote.json {
+        println!("{:#}", settings.json);
+        return Ok(());
+    }
+    let AccountingSettings {
+        first_month,
+        reporting_currency,
+        bank_name,
+    } = settings.body;
+    print_line(&format!("first month         {first_month}"));
+    print_line(&format!(
+        "reporting currency  {}",
+        reporting_currency.map_or("none".to_owned(), |it| it.0)
+    ));
+    print_line(&format!(
+        "bank name           {}",
+        bank_name.map_or("none".to_owned(), |it| it.0)
+    ));
+    Ok(())
+}
+
+fn exchange_rates(remote: &RemoteArgs, day: Option<&str>, pairs: &[String]) -> Result<()> {
+    const PATH: &str = "/v1/exchange-rates";
+    let client = AdminClient::new(remote)?;
+    let mut rates = Vec::new();
+    for pair in pairs {
+        let (currency, rate) = pair
+            .split_once('=')
+            .with_context(|| format!("{pair:?}: write a rate as USD=0.9214"))?;
+        rates.push(ExchangeRate {
+            currency: currency.into(),
+            day: day.unwrap_or_default().into(),
+            rate: rate.into(),
+        });
+    }
+    let shown = match rates.is_empty() {
+        true => client.get_as::<ExchangeRates>(
+            format!("{PATH}?{}", given_parameters(&[("day", day)])).trim_end_matches(['&', '?']),
+        )?,
+        false => client.post_as(PATH, &ExchangeRates { rates })?,
+    };
+    match remote.json {
+        true => println!("{:#}", shown.json),
+        false => shown
+            .rates
+            .iter()
+            .for_each(|it| print_line(&format!("{}  {}  {}", it.day.0, it.currency.0, it.rate.0))),
+    }
+    Ok(())
+}
+
 fn ledger_number(client: &AdminClient, name: &str) -> Result<u32> {
     let mut ledgers = client.get_as::<LedgerList>("/v1/ledgers")?.body.ledgers;
     ledgers.retain(|it| it.currency.eq_ignore_ascii_case(name) || name.parse() == Ok(it.ledger));
@@ -137,16 +240,28 @@ fn for_each_page(
     mut emit: impl FnMut(&FinancialReport, &[Row]) -> Result<()>,
 ) -> Result<()> {
     let client = AdminClient::new(remote)?.for_long_work();
-    let ledger = ledger_number(&client, &scope.ledger)?;
+    let ledger = match scope.ledger.as_str() {
+        "all" => None,
+        name => Some(ledger_number(&client, name)?),
+    };
     let account = match &scope.account {
-        Some(account) => Some(
-            account
-                .id_in_ledger(&mut remote.connect()?, ledger)?
-                .0
-                .to_string(),
-        ),
+        Some(account) => {
+            let ledger = ledger.context("--account needs one ledger")?;
+            Some(
+                account
+                    .id_in_ledger(&mut remote.connect()?, ledger)?
+                    .0
+                    .to_string(),
+            )
+        }
         None => None,
     };
+    // Scripts that read the JSON of a release keep its lines.
+    let is_fiscal = scope
+        .presentation
+        .as_ref()
+        .map_or(!remote.json || ledger.is_none(), |it| it == "fiscal");
+    let subject = ledger.map_or("consolidated=true".to_owned(), |it| format!("ledger={it}"));
     let mut to = scope.to.clone();
     let mut page: Option<String> = None;
     let mut is_restricted = None;
@@ -157,9 +272,14 @@ fn for_each_page(
             ("code", scope.code.as_deref()),
             ("account_id", account.as_deref()),
             ("page", page.as_deref()),
+            (
+                "presentation",
+                is_fiscal.then_some("fiscal").or(scope.presentation.as_deref()),
+            ),
+            ("prior", (is_fiscal && kind.is_statement()).then_some("true")),
         ]);
         let path = format!(
-            "/v1/financial-reports/{}?{query}ledger={ledger}&limit=1000",
+            "/v1/financial-reports/{}?{query}{subject}&limit=1000",
             kind.name()
         );
         let report = client.get_as::<FinancialReport>(&path)?.body;

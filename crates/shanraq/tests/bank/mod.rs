@@ -3,6 +3,7 @@
 //! An even seed runs on one shard, and an odd one on two. `cargo xtask bank` selects the seeds.
 
 mod base_backups;
+mod closing;
 mod contracts;
 mod control_failures;
 mod customers;

@@ -51,7 +51,7 @@ fn lists_freezes_breaks_and_periods_survive_a_restore() {
     });
     let earlier = fixture.restore("earlier", &["--test", "--after-transfer", "5"]);
     assert!(
-        ["kept: list:custom", "kept: freeze:3", "undone: close a period"]
+        ["kept: list:custom", "kept: freeze:3", "kept: period:first"]
             .iter()
             .all(|it| earlier.stderr.contains(it)),
         "{earlier:#?}"

@@ -176,6 +176,7 @@ impl Inputs {
         Some(match operation {
             "getPerson" | "exportPerson" => "account_ids=9",
             "getFinancialReport" => "ledger=978&limit=1000",
+            "getCloseChecklist" => "through=now",
             "exportBlocks" => "first=1&last=50",
             "importSanctionsList" | "reconcileStatements" => "dry_run=true",
             "uploadPaymentFile" => "status_report=true",
@@ -217,6 +218,9 @@ impl Inputs {
             "setChartOfAccounts" => {
                 let account = |code: u128| json!({ "code": code as u16, "name": "n".repeat(128), "account_type": "asset" });
                 json!({ "accounts": list(1..1 + self.items.min(1_000) as u128, account) })
+            }
+            "setAccountingSettings" => {
+                json!({ "first_month": 4, "reporting_currency": "EUR", "bank_name": "n".repeat(128) })
             }
             "setPaymentMapping" => {
                 let own = |it: usize| format!("[[own]]\niban_prefix = 'DE??{it:08}'\ncode = 2010\n");

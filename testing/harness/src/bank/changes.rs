@@ -73,9 +73,6 @@ impl Bank {
     }
 
     pub fn keep_the_books(&mut self) {
-        let chart = json!({ "accounts": [{ "code": 1, "name": "Deposits", "account_type": "liability" }] });
-        self.change("PUT", "/v1/chart-of-accounts", &chart);
-        assert_eq!(self.get("/v1/chart-of-accounts"), chart);
         // This zone has the days of UTC, by which the other steps date their files.
         self.change("PUT", "/v1/time-zone", &json!({ "time_zone": "Africa/Abidjan" }));
         assert_eq!(self.get("/v1/access/me")["bank"]["time_zone"], "Africa/Abidjan");
@@ -93,8 +90,7 @@ impl Bank {
             &format!("/v1/reconciliations/{account}/reset"),
             &Value::Null,
         );
-        self.change("POST", "/v1/periods", &json!({ "through": "now" }));
-        eventually(|| self.get("/v1/periods")["periods"][0]["sha256"].is_string());
+        self.close_period();
         eventually(|| {
             self.admin
                 .send("POST", "/v1/accounts/2/statement/receipt?format=csv", "", "")

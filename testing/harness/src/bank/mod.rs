@@ -14,6 +14,7 @@ pub mod model;
 pub mod money;
 mod monitoring;
 pub mod parties;
+mod periods;
 mod reconciling;
 mod restrictions;
 pub mod reviews;
@@ -73,5 +74,5 @@ pub const STATE_CHECKS: &[Step] = steps! {
 /// The checks that read the whole history. Other clients must have stopped.
 pub const HISTORY_CHECKS: &[Step] = steps! {
     check_erasures, check_legal_holds, check_trial_balance, check_statements, check_events, check_webhook,
-    check_audit_exports,
+    check_audit_exports, check_closed_periods,
 };

@@ -110,6 +110,8 @@ pub struct Model {
     pub garnished: Vec<u128>,
     pub erased: Vec<NamedCustomer>,
     pub held: Vec<NamedCustomer>,
+    /// The path and the content of reports on closed periods.
+    pub closed_reports: Vec<(String, Value)>,
     pub webhook_secret: Option<String>,
     pub marks: Vec<Mark>,
     pub restores: usize,

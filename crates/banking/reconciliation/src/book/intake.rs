@@ -434,6 +434,7 @@ impl Admitted<'_> {
 
 pub(super) fn transfer_item(entry: &LedgerEntry) -> Item {
     Item {
+        backdated_days: entry.backdated_days,
         references: entry
             .references
             .iter()

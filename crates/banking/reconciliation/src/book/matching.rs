@@ -73,7 +73,7 @@ impl Facts {
             states[KeyKind::of(text) as usize] = true;
         }
         Self {
-            day: day_number(item.date) as i32,
+            day: day_number(item.date) as i32 - i32::from(item.backdated_days),
             is_ours: item.source.origin() == Origin::Ledger,
             states,
         }

@@ -441,6 +441,8 @@ pub(super) struct Item {
     #[serde(skip)]
     pub(super) aliases: Texts,
     #[serde(skip)]
+    pub(super) backdated_days: u16,
+    #[serde(skip)]
     pub(super) transaction: Option<Box<u128>>,
 }
 
@@ -451,6 +453,7 @@ impl Item {
             side,
             amount,
             date,
+            backdated_days: 0,
             references: Texts::default(),
             is_reference_weak: false,
             members: Texts::default(),

@@ -28,6 +28,8 @@ pub struct LedgerEntry {
     pub side: Side,
     /// The day on which it was booked.
     pub date: Date,
+    /// How many days earlier its accounting date is. It matches the bank's entries by that date.
+    pub backdated_days: u16,
     /// Its references; see [`crate::references_from_metadata`].
     pub references: Vec<String>,
     /// Other texts by which the bank may name it, such as its own `reference`. They are not stored.

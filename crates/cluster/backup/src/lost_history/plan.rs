@@ -293,6 +293,12 @@ impl Plan {
                     self.push(carried.command);
                 }
             }
+            for (times, transfers) in &tail.rebookings {
+                self.push(Command::Controls(controls::Command {
+                    attachment: data_encoding::BASE64.decode(transfers.as_bytes())?.into(),
+                    ..recovery_command(RecoveryAction::RecordRebooking(*times))
+                }));
+            }
             self.undone.extend(outcome.undone);
             self.undone
                 .extend(tail.undone.iter().map(|(change, count)| match count {

@@ -5,13 +5,13 @@ use super::steps::steps_of;
 use access::ChangeResult;
 use controls::compliance::{ComplianceAction, ListSummary, Stamp};
 use controls::contract::{ChangeKind, Restore};
-use controls::recovery::{Gap, PrivacyChange, RecoveryAction, Restriction, Stop};
+use controls::recovery::{Gap, PrivacyChange, Rebooking, RecoveryAction, Restriction, Stop};
 use controls::{Action, Content, Setting};
 use data_encoding::BASE64;
 use journal::{Command, Entry, Results};
 use ledger::TransferFlags;
 use node::ShardId;
-use node::replay::Effect;
+use node::replay::{Effect, Rebooked};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,6 +37,15 @@ pub struct Tail {
     /// The newest sanctions list of each source, in Base64, and the hashes of all lists.
     pub(super) lists: BTreeMap<String, String>,
     pub(super) list_hashes: BTreeSet<String>,
+    /// The stored figures of the closed periods, as JSON by cut-off.
+    #[serde(default)]
+    pub(super) trial_balances: BTreeMap<u64, String>,
+    /// The time of the first lost entry. Every surviving entry of any shard is older.
+    #[serde(default)]
+    pub(super) first_lost_at: Option<u64>,
+    /// The lost records of replayed transfers that may have survived, each with those transfers in Base64.
+    #[serde(default)]
+    pub(super) rebookings: Vec<(Rebooking, String)>,
     /// The changes whose contract is to be undone, each with its count.
     pub(super) undone: BTreeMap<String, u64>,
     pub(super) stops: BTreeMap<u128, Stop>,
@@ -88,6 +97,7 @@ impl Tail {
 
     /// Takes the next lost entry into account.
     pub fn add(&mut self, entry: &Entry) {
+        self.first_lost_at.get_or_insert(entry.timestamp.0);
         self.add_steps(entry);
         if self.shard > 0 {
             self.after.time = entry.last_event_timestamp();
@@ -169,11 +179,18 @@ impl Tail {
             Action::Compliance(ComplianceAction::ImportList { list, .. }) => {
                 self.add_list(list, &command.attachment)
             }
+            Action::Compliance(ComplianceAction::RecordTrialBalance { cutoff, .. }) => {
+                self.add_trial_balance(*cutoff, &command.attachment)
+            }
             Action::Compliance(ComplianceAction::Reconcile { account, .. }) => {
                 self.name_if_undone(command.action.kind(), Some(format!("account {account}")))
             }
+            Action::Recovery(RecoveryAction::RecordRebooking(times)) => {
+                self.add_rebooking(*times, &command.attachment)
+            }
             Action::Recovery(RecoveryAction::Carry(restriction)) => match &**restriction {
                 Restriction::List { list, .. } => self.add_list(&list.summary, &command.attachment),
+                Restriction::Period(carried) => self.add_trial_balance(carried.cutoff, &command.attachment),
                 Restriction::Privacy(change) => self.add_privacy_change(change.clone()),
                 _ => {}
             },
@@ -182,16 +199,30 @@ impl Tail {
     }
 
     fn add_setting(&mut self, stamp: Stamp, setting: &Setting) {
-        let subject = match setting {
+        match setting {
             Setting::Privacy(setting) => {
-                return self.add_privacy_change(PrivacyChange::Setting(stamp, setting.clone()));
+                self.add_privacy_change(PrivacyChange::Setting(stamp, setting.clone()))
             }
-            Setting::Compliance(controls::compliance::ComplianceSetting::ClosePeriod { name, .. }) => {
-                format!("{name:?}")
-            }
-            other => other.item(),
-        };
-        self.name_if_undone(setting.kind(), Some(subject));
+            other => self.name_if_undone(other.kind(), Some(other.item())),
+        }
+    }
+
+    fn add_rebooking(&mut self, times: Rebooking, encoded: &[u8]) {
+        let mut list = Rebooked::decode_list(encoded).unwrap_or_default();
+        list.retain(|it| Some(it.transfer.timestamp.0) < self.first_lost_at);
+        if !list.is_empty() {
+            let carried = Rebooking {
+                is_carried: true,
+                ..times
+            };
+            self.rebookings
+                .push((carried, BASE64.encode(&Rebooked::encode_list(&list))));
+        }
+    }
+
+    fn add_trial_balance(&mut self, cutoff: u64, json: &[u8]) {
+        self.trial_balances
+            .insert(cutoff, String::from_utf8_lossy(json).into_owned());
     }
 
     fn add_privacy_change(&mut self, change: PrivacyChange) {

@@ -8,6 +8,7 @@ mod ordinary;
 use crate::notice::{Notice, Notify};
 use crate::replay_list::{Batch, Part, ReplayList, ReplayRequest, Survey, transfer_id};
 use anyhow::{Context, Result, ensure};
+use api_types::compliance::periods::{ClosedPeriod, PeriodList};
 use api_types::recovery::{BeginReplay, EndReplay, RecoveryStatus};
 use remote::admin_client::AdminClient;
 use remote::books::BooksClient;
@@ -317,7 +318,34 @@ impl Sender<'_> {
                 "the replay stays open. Remove the cause and run it again, or end it with --waive".to_owned(),
             )),
         }
+        if self.has_begun && !is_partial {
+            match self.periods_that_differ() {
+                Ok(names) => {
+                    for name in names {
+                        self.replay.report.differences += 1;
+                        self.replay.notify(Notice::Mismatch(format!(
+                            "period {name:?}: its figures differ from those that were sealed"
+                        )));
+                    }
+                }
+                Err(error) => self.replay.notify(Notice::Warning(format!(
+                    "closed periods were not compared with their seals: {error:#}"
+                ))),
+            }
+        }
         Ok(self.replay.report)
+    }
+
+    fn periods_that_differ(&self) -> Result<Vec<String>> {
+        let mut names = Vec::new();
+        let list = self.rest.get_as::<PeriodList>("/v1/periods")?.body;
+        for period in list.periods.into_iter().filter(|it| it.restored) {
+            let path = format!("/v1/periods/{}", period.cutoff);
+            if self.rest.get_as::<ClosedPeriod>(&path)?.body.differs_from_seal {
+                names.push(period.name);
+            }
+        }
+        Ok(names)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Converts a clearing account's transfers to the entries that a book matches.
 
+use crate::AccountingCalendar;
 use jiff::tz::TimeZone;
 use ledger::AccountId;
 use node::TransferView;
@@ -23,6 +24,7 @@ pub(super) fn bare(account: AccountId, zone: &TimeZone, view: &TransferView) -> 
             Side::Credit
         },
         date: zone.to_datetime(time).date(),
+        backdated_days: 0,
         references: Vec::new(),
         aliases: Vec::new(),
         counterparty: Counterparty::default(),
@@ -33,10 +35,14 @@ pub(super) fn bare(account: AccountId, zone: &TimeZone, view: &TransferView) -> 
 pub(super) fn described(
     account: AccountId,
     options: &Options,
+    calendar: &AccountingCalendar,
     view: &TransferView,
     ancestry: &Ancestry,
 ) -> LedgerEntry {
     let mut entry = bare(account, &options.zone, view);
+    if let Some(day) = calendar.stated_day(&view.row.transfer) {
+        entry.backdated_days = (entry.date - day).get_days().clamp(0, u16::MAX.into()) as u16;
+    }
     let metadata_of = |view: &TransferView| view.metadata.clone().map(wire::metadata::repaired);
     for source in ancestry.lineage(view) {
         entry.aliases.extend(source.reference.clone());

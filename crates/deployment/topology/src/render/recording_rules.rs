@@ -85,12 +85,14 @@ pub const WRITE_OPERATIONS: [&str; 23] = [
 ];
 
 /// Operations that read ledger data.
-pub const READ_OPERATIONS: [&str; 40] = [
+pub const READ_OPERATIONS: [&str; 42] = [
     "GET /v1/reconciliations",
     "GET /v1/reconciliations/{id}",
     "GET /v1/reconciliations/{id}/balances",
     "GET /v1/reconciliations/{id}/matches",
     "GET /v1/chart-of-accounts",
+    "GET /v1/accounting-settings",
+    "GET /v1/exchange-rates",
     "GET /v1/periods",
     "GET /v1/periods/{cutoff}",
     "GET /v1/payment-mapping",

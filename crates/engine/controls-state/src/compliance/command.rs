@@ -1,6 +1,9 @@
 //! The compliance commands. The journal stores them as JSON, so field names and order are part of the disk format.
 
-use super::{Calendar, Caps, CaseStep, ChartEntry, Finding, LimitSubject, ListSummary, ScreeningSettings};
+use super::{
+    AccountingSettings, Calendar, Caps, CaseStep, ChartEntry, ClosedDays, ExchangeRate, Finding,
+    LimitSubject, ListSummary, ScreeningSettings,
+};
 use serde::{Deserialize, Serialize};
 
 /// A step that needs no second person.
@@ -62,6 +65,9 @@ pub enum ComplianceAction {
         cutoff: u64,
         /// SHA-256 of all balances at the cut-off, in hexadecimal.
         sha256: String,
+        /// See [`super::Period::seal`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        seal: Option<String>,
     },
     /// Appends the encrypted record in the command's attachment to an account's reconciliation.
     Reconcile {
@@ -90,6 +96,8 @@ pub enum ComplianceAction {
         /// Why.
         reason: String,
     },
+    /// Names the bank's zone before it changes for the first time; see [`super::FirstZone`].
+    KeepTimeZone(String),
 }
 
 /// A change that needs a second person while approval is on.
@@ -141,6 +149,9 @@ pub enum ComplianceSetting {
         cutoff: u64,
         /// A name for people.
         name: String,
+        /// Absent under earlier rules.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        days: Option<ClosedDays>,
     },
     /// Discards the statements, matches and breaks of the clearing account with this id. They remain in the journal.
     ResetReconciliation(u128),
@@ -175,9 +186,21 @@ pub enum ComplianceSetting {
         /// The hash of the edition.
         sha256: String,
     },
+    /// Replaces the accounting settings of the open period.
+    Accounting(AccountingSettings),
+    /// Adds or replaces the rates of days that are not closed.
+    Rates(Vec<ExchangeRate>),
 }
 
 impl ComplianceSetting {
+    pub(crate) fn needs_accounting_rules(&self) -> bool {
+        match self {
+            Self::ClosePeriod { days, .. } => days.is_some(),
+            Self::Chart(entries) => entries.iter().any(|it| it.opposite_code.is_some()),
+            other => matches!(other, Self::Accounting(_) | Self::Rates(_)),
+        }
+    }
+
     pub(crate) fn needs_review_rules(&self) -> bool {
         match self {
             Self::Screening(it) => it.dismisses_by_birth_date || !it.countries.is_empty(),

@@ -467,7 +467,10 @@ impl<'a> CommandGuard<'a> {
 
 impl Guard for CommandGuard<'_> {
     fn closed_before(&self) -> TimestampNs {
-        TimestampNs(self.compliance.closed_before())
+        TimestampNs(match self.usage.first_booked_at {
+            Some(_) => self.compliance.closed_to_replay_before(),
+            None => self.compliance.closed_before(),
+        })
     }
 
     #[inline]

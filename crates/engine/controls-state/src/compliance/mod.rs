@@ -5,12 +5,12 @@
 //! the same block, so a better matcher never changes a replay. Names appear here only as ciphertext and salted hashes.
 //! [`Usage`] enforces this state on each transfer.
 
+mod accounting;
 mod bank_accounts;
 mod calendar;
 mod case_table;
 mod cases;
 mod charges;
-mod chart;
 mod clearance_table;
 mod command;
 mod customers;
@@ -21,6 +21,11 @@ mod partial_freezes;
 mod refusal;
 mod settings;
 
+pub use accounting::{
+    ACCOUNTING_SINCE, AccountingSettings, CHART_SINCE, CarriedPeriod, ChartEntry, ClosedDays, ExchangeRate,
+    FirstZone, Period,
+};
+pub(crate) use accounting::{CHART_ITEM, RATES_ITEM, SETTINGS_ITEM, TIME_ZONE_ITEM};
 pub use bank_accounts::exempt_accounts;
 pub use calendar::{Calendar, Day};
 pub use case_table::CaseOutline;
@@ -28,7 +33,6 @@ pub(crate) use case_table::merge;
 pub use cases::{
     CarriedCase, CaseEvent, CaseStatus, CaseStep, ComplianceCase, DISMISSED_HIT, Finding, Observation, Target,
 };
-pub use chart::{CHART_SINCE, ChartEntry};
 pub use command::{ComplianceAction, ComplianceSetting};
 pub(crate) use customers::customer_freeze_item;
 pub use decisions::{AccountPair, Confirmation, DECISIONS_SINCE, HitKey, Revocation};
@@ -77,6 +81,8 @@ pub struct Compliance {
     charts: Map<u64, Vec<ChartEntry>>,
     #[serde(default, skip_serializing_if = "customers::Customers::is_unused")]
     customers: customers::Customers,
+    #[serde(default, skip_serializing_if = "accounting::Accounting::is_unused")]
+    accounting: accounting::Accounting,
 }
 
 /// The sanctions lists and how names are compared with them. Screening is on while there is a list.
@@ -210,18 +216,6 @@ impl Freeze {
     }
 }
 
-/// A closed period. It covers the times before its cut-off and from the previous cut-off on.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Period {
-    /// A name for people, such as `2026-11`. May be empty.
-    pub name: String,
-    /// Who closed it.
-    pub closed: Stamp,
-    /// The journal time of the entry that holds the trial balance, and the hash of all balances. `None` until the
-    /// writer has computed them.
-    pub trial_balance: Option<(u64, String)>,
-}
-
 impl Screening {
     /// Whether any list is in force.
     #[must_use]
@@ -276,23 +270,6 @@ impl Compliance {
     #[must_use]
     pub fn monitoring(&self) -> Option<&str> {
         self.monitoring.as_ref().map(|rules| rules.json.as_str())
-    }
-
-    /// The closed periods by cut-off, oldest first.
-    pub fn periods(&self) -> impl DoubleEndedIterator<Item = (&u64, &Period)> {
-        self.periods.iter()
-    }
-
-    /// The period with this cut-off.
-    #[must_use]
-    pub fn period(&self, cutoff: u64) -> Option<&Period> {
-        self.periods.get(&cutoff)
-    }
-
-    /// The latest cut-off, or 0 if no period is closed.
-    #[must_use]
-    pub fn closed_before(&self) -> u64 {
-        self.periods.last().map_or(0, |(cutoff, _)| *cutoff)
     }
 
     /// The journal times of a clearing account's reconciliation records, from a sequence number on.
@@ -376,9 +353,16 @@ impl Compliance {
             ComplianceAction::FreezeCustomer { owner, reason } => {
                 self.edit_customer_freeze(now, *owner, |freeze| freeze.order = Some((stamp, reason.clone())));
             }
-            ComplianceAction::RecordTrialBalance { cutoff, sha256 } => {
+            ComplianceAction::KeepTimeZone(name) => {
+                let (name, until) = (name.clone(), now);
+                self.accounting
+                    .first_zone
+                    .get_or_insert(FirstZone { name, until });
+            }
+            ComplianceAction::RecordTrialBalance { cutoff, sha256, seal } => {
                 if let Some(period) = self.periods.get_mut(cutoff) {
                     period.trial_balance = Some((now, sha256.clone()));
+                    period.seal.clone_from(seal);
                 }
             }
             ComplianceAction::Reconcile { account, sequence } => {

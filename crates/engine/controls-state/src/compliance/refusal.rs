@@ -42,6 +42,8 @@ pub enum ComplianceRefusal {
     NoSuchOrder,
     NotNarrower,
     CountryRulesNeedList,
+    RateIsFixed,
+    TooManyRates,
 }
 
 use ComplianceRefusal as Refusal;
@@ -99,6 +101,7 @@ impl Compliance {
             | ComplianceAction::CheckList(_)
             | ComplianceAction::Freeze { .. }
             | ComplianceAction::FreezeCustomer { .. }
+            | ComplianceAction::KeepTimeZone(_)
             | ComplianceAction::MappingTimeZone(_) => Ok(()),
         }
     }
@@ -235,7 +238,9 @@ impl Compliance {
                 require(*cutoff <= now, Refusal::CutoffInFuture)?;
                 require(*cutoff > self.closed_before(), Refusal::CutoffIsClosed)
             }
+            ComplianceSetting::Rates(rates) => self.check_rates(rates),
             ComplianceSetting::Limit { .. }
+            | ComplianceSetting::Accounting(_)
             | ComplianceSetting::Monitoring(_)
             | ComplianceSetting::TimeZone(_)
             | ComplianceSetting::Chart(_)
@@ -262,6 +267,8 @@ impl fmt::Display for ComplianceRefusal {
             Self::TooManyOrders => "an account has at most 100 partial freezes",
             Self::NoSuchOrder => "order: the account has no such freeze; see `shanraq account frozen`",
             Self::NotNarrower => "amount: must be less than the order freezes; add an order to freeze more",
+            Self::RateIsFixed => "day: a close has fixed the rates of this day",
+            Self::TooManyRates => "at most 400,000 exchange rates can be stored",
             Self::NoSuchLimit => "there is no such limit",
             Self::NoSuchCase => "there is no such case",
             Self::CaseIsClosed => "the case is already closed",

@@ -2,7 +2,7 @@
 
 use super::{
     CaseEvent, CaseStep, Compliance, ComplianceSetting, CountryAction, Freeze, LimitSubject, Period,
-    ScreeningSettings, Stamp, chart, customer_freeze_item,
+    ScreeningSettings, Stamp, accounting, customer_freeze_item,
 };
 use access::Access;
 use ledger::ActorId;
@@ -27,8 +27,10 @@ impl ComplianceSetting {
             Self::Unfreeze { account, .. } | Self::NarrowFreeze { account, .. } => freeze_item(*account),
             Self::UnfreezeCustomer { owner, .. } => customer_freeze_item(*owner),
             Self::OwnersAreCustomers(_) => "meaning of an account's owner".to_owned(),
-            Self::TimeZone(_) => "time zone".to_owned(),
-            Self::Chart(_) => "chart of accounts".to_owned(),
+            Self::TimeZone(_) => accounting::TIME_ZONE_ITEM.to_owned(),
+            Self::Chart(_) => accounting::CHART_ITEM.to_owned(),
+            Self::Accounting(_) => accounting::SETTINGS_ITEM.to_owned(),
+            Self::Rates(_) => accounting::RATES_ITEM.to_owned(),
             Self::Monitoring(_) => "monitoring rules".to_owned(),
             Self::ClosePeriod { .. } => "closed periods".to_owned(),
             Self::ResetReconciliation(account) => format!("reconciliation of account {account}"),
@@ -102,11 +104,19 @@ impl Compliance {
             ComplianceSetting::Chart(entries) => {
                 self.charts.insert_mut(self.closed_before(), entries.clone())
             }
-            ComplianceSetting::ClosePeriod { cutoff, name } => {
+            ComplianceSetting::Accounting(settings) => {
+                let start = self.closed_before();
+                self.accounting.settings.insert_mut(start, settings.clone());
+            }
+            ComplianceSetting::Rates(rates) => self.store_rates(rates),
+            ComplianceSetting::ClosePeriod { cutoff, name, days } => {
                 let period = Period {
                     name: name.clone(),
                     closed: Stamp { by: actor, at: now },
                     trial_balance: None,
+                    days: days.clone(),
+                    seal: None,
+                    is_carried: false,
                 };
                 self.periods.insert_mut(*cutoff, period);
             }
@@ -185,9 +195,17 @@ impl Compliance {
                 self.time_zone().unwrap_or("default").to_owned(),
                 calendar.name().to_owned(),
             ),
-            ComplianceSetting::Chart(entries) => (chart::describe(self.chart()), chart::describe(entries)),
+            ComplianceSetting::Chart(entries) => (
+                accounting::describe_chart(self.chart()),
+                accounting::describe_chart(entries),
+            ),
+            ComplianceSetting::Accounting(settings) => (
+                accounting::describe_settings(self.accounting()),
+                accounting::describe_settings(settings),
+            ),
+            ComplianceSetting::Rates(rates) => self.describe_rates(rates),
             ComplianceSetting::Monitoring(rules) => (or_off(self.monitoring()), or_off(rules.as_deref())),
-            ComplianceSetting::ClosePeriod { cutoff, name } => {
+            ComplianceSetting::ClosePeriod { cutoff, name, .. } => {
                 let text = |cutoff: u64| format!("closed before {}", format_time(cutoff));
                 let before = self.periods.last().map(|(cutoff, _)| text(*cutoff));
                 (before.unwrap_or_default(), format!("{}\n{name}", text(*cutoff)))

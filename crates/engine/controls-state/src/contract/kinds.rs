@@ -53,6 +53,7 @@ impl Action {
                 ComplianceAction::RecordTrialBalance { .. } => Kind::TrialBalance,
                 ComplianceAction::Reconcile { .. } => Kind::Reconcile,
                 ComplianceAction::MappingTimeZone(_) => Kind::MappingTimeZone,
+                ComplianceAction::KeepTimeZone(_) => Kind::KeepTimeZone,
             },
             Self::Privacy(action) => match action {
                 PrivacyAction::PlaceHold { .. } => Kind::PlaceLegalHold,
@@ -67,6 +68,7 @@ impl Action {
             },
             Self::Recovery(action) => match action {
                 RecoveryAction::AwaitGap(_) => Kind::PauseShard,
+                RecoveryAction::RecordRebooking(_) => Kind::Rebooking,
                 RecoveryAction::Carry(_) | RecoveryAction::Suspend { .. } | RecoveryAction::RecordGap(_) => {
                     Kind::CarryOver
                 }
@@ -95,6 +97,8 @@ impl Setting {
                 ComplianceSetting::ClosePeriod { .. } => Kind::ClosePeriod,
                 ComplianceSetting::ResetReconciliation(_) => Kind::ResetReconciliation,
                 ComplianceSetting::Chart(_) => Kind::ChartOfAccounts,
+                ComplianceSetting::Accounting(_) => Kind::AccountingSettings,
+                ComplianceSetting::Rates(_) => Kind::ExchangeRates,
                 ComplianceSetting::TimeZone(_) => Kind::TimeZone,
             },
             Self::Privacy(setting) => match setting {

@@ -54,6 +54,7 @@ pub enum Carrier {
     Customers,
     Limits,
     Monitoring,
+    Periods,
     Privacy,
     Webhooks,
     Durability,
@@ -79,6 +80,9 @@ impl Carrier {
             Self::Customers => "Turning it on stays; turning it off is undone",
             Self::Limits => "The lower caps stay",
             Self::Monitoring => "Monitoring stays on; changed rules are undone",
+            Self::Periods => {
+                "A close stays, with its chart, settings and rates; later changes of those are undone"
+            }
             Self::Privacy => "The newest state stays",
             Self::Webhooks => "Removals, edits and new secrets stay; additions are undone",
             Self::Durability => "The higher durability stays",

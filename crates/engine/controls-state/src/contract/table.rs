@@ -147,13 +147,19 @@ contracts! {
     MonitoringRules "Set the monitoring rules":
         Carried(Monitoring), Replicated, Always, None, None;
     ChartOfAccounts "Set the chart of accounts":
-        Undone, Replicated, Always, None, None;
+        Carried(Periods), Replicated, Always, None, None;
+    AccountingSettings "Set the fiscal year, the reporting currency or the bank's name":
+        Carried(Periods), Replicated, Always, None, None;
+    ExchangeRates "Store exchange rates":
+        Carried(Periods), Replicated, Always, None, None;
     TimeZone "Set the time zone":
         Undone, Replicated, Always, None, None;
     MappingTimeZone "Tell all shards the mapping's time zone":
         Internal, Replicated, Never("the mapping was approved"), None, None;
+    KeepTimeZone "Record the time zone of the entries so far":
+        Internal, Replicated, Never(RECORDS), None, None;
     ClosePeriod "Close a period":
-        Undone, Replicated, Always, StaffText, None;
+        Carried(Periods), Replicated, Always, StaffText, None;
     TrialBalance "Store a period's trial balance":
         Internal, Replicated, System, None, None;
     Reconcile "Reconcile a statement":
@@ -184,6 +190,8 @@ contracts! {
         Internal, Replicated, System, StaffText, None;
     BeginReplay "Begin or waive a replay":
         Internal, Replicated, Always, None, None;
+    Rebooking "Record when replayed transfers were first booked":
+        Internal, Replicated, System, None, None;
     EndReplay "End a replay":
         Internal, Replicated, Never("the replay was approved"), None, None;
 }

@@ -1,7 +1,9 @@
 //! The commands about lost history. The journal stores them as JSON, so field names and order are part of the disk
 //! format.
 
-use crate::compliance::{CarriedCase, Confirmation, PartialFreeze, Revocation, Stamp, StoredList};
+use crate::compliance::{
+    CarriedCase, CarriedPeriod, Confirmation, PartialFreeze, Revocation, Stamp, StoredList,
+};
 use crate::privacy::{PrivacyAction, PrivacySetting};
 use crate::{Case, Proposal, Setting};
 use serde::{Deserialize, Serialize};
@@ -30,6 +32,21 @@ pub enum RecoveryAction {
     Release(Vec<u128>),
     /// Ends the sender's replay, and the wait for the timelines of its list.
     EndReplay,
+    /// Records when the replayed transfers in the command's attachment were first booked.
+    RecordRebooking(Rebooking),
+}
+
+/// The times between which replayed transfers count earlier than they are stored, in nanoseconds since the epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Rebooking {
+    /// None of them counts before this time.
+    pub earliest: u64,
+    /// The timestamp of the last one.
+    pub latest: u64,
+    /// Whether it was carried over from lost history, which may have taken some of its transfers along.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_carried: bool,
 }
 
 /// Something that stays in force although the change that caused it is lost.
@@ -71,6 +88,7 @@ pub enum Restriction {
         ordered: Stamp,
         reason: String,
     },
+    Period(Box<CarriedPeriod>),
 }
 
 impl Restriction {
@@ -81,6 +99,7 @@ impl Restriction {
             Self::List { list, .. } if list.checked_at.is_some() || list.summary.retained.is_some() => {
                 crate::REVIEWS_SINCE
             }
+            Self::Period(_) => crate::compliance::ACCOUNTING_SINCE,
             Self::CustomerFreeze { .. } => ledger::PARTIES_SINCE,
             Self::ComplianceCase(case) if !case.frozen_customers.is_empty() => ledger::PARTIES_SINCE,
             Self::Setting(setting) => setting.first_rules_version().max(ledger::RECOVERY_SINCE),

@@ -3,7 +3,7 @@
 
 mod command;
 
-pub use command::{Gap, GapCause, PrivacyChange, RecoveryAction, ReplayList, Restriction, Stop};
+pub use command::{Gap, GapCause, PrivacyChange, Rebooking, RecoveryAction, ReplayList, Restriction, Stop};
 
 use crate::compliance::{ComplianceAction, pairs};
 use crate::privacy::Privacy;
@@ -32,6 +32,9 @@ pub struct Recovery {
     /// The lists that may be replayed, by the number of the user who replays them.
     #[serde(with = "pairs")]
     replays: Map<u64, ReplayList>,
+    /// By the time at which they were recorded.
+    #[serde(default, with = "pairs", skip_serializing_if = "Map::is_empty")]
+    rebookings: Map<u64, Rebooking>,
 }
 
 impl Recovery {
@@ -42,6 +45,11 @@ impl Recovery {
     /// The gaps, oldest first, by the time at which they were recorded.
     pub fn gaps(&self) -> impl DoubleEndedIterator<Item = (&u64, &Gap)> {
         self.gaps.iter()
+    }
+
+    /// The records of replayed transfers, oldest first, by the time at which they were journaled.
+    pub fn rebookings(&self) -> impl Iterator<Item = (&u64, &Rebooking)> {
+        self.rebookings.iter()
     }
 
     /// Whether some gap lost entries of this timeline.
@@ -229,6 +237,7 @@ impl Controls {
                     recovery.waiting.remove_mut(id);
                 }
             }
+            RecoveryAction::RecordRebooking(times) => recovery.rebookings.insert_mut(now.0, *times),
             RecoveryAction::EndReplay => recovery.end_replay_of(actor),
         }
     }
@@ -295,6 +304,10 @@ impl Controls {
                 self.outdate_unfreezing(now, &freeze);
                 self.compliance
                     .apply(order.ordered.at, order.ordered.by, last_case, &freeze);
+            }
+            Restriction::Period(carried) => {
+                self.compliance.carry_period(now.0, carried);
+                self.outdate_closed_dates(now);
             }
             Restriction::Rejection(proposal) => self.carry_rejection(proposal),
             Restriction::Setting(crate::Setting::Approval(rules)) => {

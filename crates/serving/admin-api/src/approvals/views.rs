@@ -4,9 +4,9 @@ use crate::shared::user_name;
 use api::error::ApiError;
 use api::service::state::ApiState;
 use api_types::approvals::{ProposalList, ProposedChange, ProposedTotal, ProposedTransfer, StoredProposal};
-use api_types::transactions::stated_accounting_time;
 use api_types::values::{Decimal, Uint64};
 use auth::VisibleProposal;
+use controls::accounting_dates::stated_second;
 use controls::{Content, Difference, ProposalStatus, Reason};
 use ledger::Transfer;
 use serde_json::Value;
@@ -69,6 +69,7 @@ fn proposal_summary(state: &ApiState, visible: &VisibleProposal) -> StoredPropos
         note: decision.map(|it| it.note.clone()).filter(|note| !note.is_empty()),
         key_part: visible.approver_part.clone(),
         file_sha256,
+        cutoff: shown.and_then(|it| it.request.content.cutoff()).map(Uint64),
         changes: shown
             .into_iter()
             .flat_map(|it| &it.differences)
@@ -141,8 +142,7 @@ fn proposed_transfer(
             .iter_names()
             .map(|(name, _)| name.to_lowercase())
             .collect(),
-        accounting_time: stated_accounting_time(transfer.user_data_64.into(), transfer.user_data_32)
-            .map(Uint64),
+        accounting_time: stated_second(&transfer).map(|second| Uint64(u64::from(second) * 1_000_000_000)),
         refund_of: is_refund.then_some(Decimal(transfer.user_data_128)),
         pending_id: Some(transfer.pending_id)
             .filter(|id| id.0 != 0)

@@ -3,6 +3,7 @@
 
 pub(crate) mod cases;
 pub(crate) mod clearances;
+pub(crate) mod close_checklist;
 pub(crate) mod customers;
 pub(crate) mod freezes;
 pub(crate) mod limits;

@@ -1,5 +1,6 @@
 //! Handlers for the bank's time zone.
 
+use api::error::ApiError;
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
 use api::rest::endpoint::Endpoint;
@@ -9,6 +10,8 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::time_zone::{BankTimeZone, SetTimeZone};
 use auth::{BankZone, Permission};
+use compliance::AccountingCalendar;
+use ledger::TimestampNs;
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
@@ -25,6 +28,24 @@ pub(crate) fn view(bank: BankZone) -> BankTimeZone {
         time_zone: bank.name.unwrap_or_else(|| "UTC".to_owned()),
         is_set: bank.is_set,
     }
+}
+
+/// The name of the zone whose days apply at a time.
+pub(crate) fn name_at(
+    state: &ApiState,
+    calendar: &AccountingCalendar,
+    time: TimestampNs,
+) -> Result<String, ApiError> {
+    let compliance = calendar.compliance();
+    let kept = compliance
+        .period_containing(time.0)
+        .and_then(|period| match &period.days {
+            Some(days) => Some(&days.time_zone),
+            None => compliance.first_zone().map(|it| &it.name),
+        });
+    Ok(kept
+        .cloned()
+        .unwrap_or(view(state.gateway.time_zone()?).time_zone))
 }
 
 async fn set(state: ApiState, call: Call, mut input: Input<SetTimeZone>) -> RestResult<BankTimeZone> {

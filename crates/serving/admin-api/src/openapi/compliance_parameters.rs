@@ -8,8 +8,11 @@ use serde_json::{Map, Value, json};
 pub(super) fn all() -> Map<String, Value> {
     let boolean = |text: &str| json!({ "type": "boolean", "description": text });
     let query = |name: &str, schema: Value| parameter("query", name, schema);
-    let mut ledger = query("ledger", uint32("The ledger's number."));
-    ledger["required"] = true.into();
+    let mut through = query(
+        "through",
+        text("The period's last month (`2026-11`), day or time (RFC 3339), or `now`."),
+    );
+    through["required"] = true.into();
     into_members(json!({
         "ListSource": parameter("path", "source", text("The source of a sanctions list, such as `un`.")),
         "ListName": query("name", text("The name of your own list: up to 32 letters, digits, `-` and `_`. Default: `custom`.")),
@@ -33,7 +36,12 @@ pub(super) fn all() -> Map<String, Value> {
         "PersonAccounts": query("account_ids", text("Further accounts of the person, separated by commas.")),
         "ExportPage": query("page", text("The `next_page` of the previous response.")),
         "FinancialKind": parameter("path", "kind", string_enum(&ReportKind::ALL.map(ReportKind::name), "The report. A balance sheet takes no `from`.")),
-        "FinancialLedger": ledger,
+        "FinancialLedger": query("ledger", uint32("The ledger's number. Required unless the report is consolidated.")),
+        "FinancialPresentation": query("presentation", string_enum(&["cumulative", "fiscal"], "`fiscal` derives retained earnings and the year's result, leaves closing entries out of the statements, and nets no balances of opposite sign. Default: `cumulative`.")),
+        "FinancialPrior": query("prior", boolean("Whether to add the prior period to a balance sheet or an income statement.")),
+        "FinancialConsolidated": query("consolidated", boolean("Whether the balance sheet or income statement covers all ledgers, in the reporting currency. It is then fiscal.")),
+        "RateDay": query("day", text("Such as 2026-11-30. Default: the latest.")),
+        "CloseThrough": through,
         "FinancialCode": query("code", int32(1, 65_535, "For `accounts`: only this account code.")),
         "FinancialAccount": query("account_id", id("For `accounts` and `general-ledger`: only this account.")),
         "PeriodCutoff": parameter("path", "cutoff", uint64("A period's cut-off, in nanoseconds since 1970.")),

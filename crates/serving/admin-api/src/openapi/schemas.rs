@@ -300,6 +300,10 @@ fn transfer_schemas() -> Vec<Field> {
                             json!({ "type": "boolean", "description": "True if what it inherits is missing, because another shard could not be reached." }),
                         ),
                         (
+                            "accounting_date",
+                            text("The day that it states for the financial reports, such as 2026-11-30."),
+                        ),
+                        (
                             "pooled",
                             json!({ "type": "boolean", "description": "True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states." }),
                         ),
@@ -486,6 +490,10 @@ fn transaction_schemas() -> Vec<Field> {
                 "The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or \
                  in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`.",
             ),
+        ),
+        (
+            "closing_entry",
+            json!({ "type": "boolean", "description": "Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`." }),
         ),
     ];
     let result_fields = vec![

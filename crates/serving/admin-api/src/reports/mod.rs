@@ -1,27 +1,28 @@
-//! Handlers for the financial reports and the chart of accounts.
+//! The handler of the financial reports.
 
+mod columns;
+mod fiscal;
 mod sections;
+pub(crate) mod settings;
+mod translation;
 
-use crate::shared::{invalid_field, parse_period};
+use crate::shared::parse_accounting_period;
 use api::error::ApiError;
-use api::operations::RequiredNode::{Reader, Writer};
-use api::operations::{Operation, RestBinding};
+use api::operations::Operation;
+use api::operations::RequiredNode::Reader;
+use api::operations::RestBinding;
 use api::rest::endpoint::Endpoint;
 use api::rest::input::Input;
 use api::rest::params;
 use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
-use api_types::reports::{
-    ACCOUNT_TYPES, ChartAccount, ChartOfAccounts, FinancialReport, ReportEntry, ReportKind, ReportParty,
-};
+use api_types::reports::{FinancialReport, ReportEntry, ReportKind, ReportParty};
 use api_types::values::{Decimal, Uint64};
 use auth::{DatedEntry, Permission, ReportCursor, ReportScope, action};
-use controls::compliance::{ChartEntry, ComplianceSetting};
+use columns::{Columns, Span};
+use compliance::AccountingCalendar;
 use ledger::{AccountId, Code, LedgerId, TimestampNs};
-use std::collections::BTreeMap;
-
-const CHART_ENTRIES_MAX: usize = 1_000;
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
@@ -29,82 +30,9 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Operation::new(Reader, Permission::ReadBooks, "getFinancialReport", "Get a balance sheet, an income statement, a trial balance, its accounts or the general ledger.")
             .with_targets(action::LEDGERS_AND_ACCOUNTS).equivalent_to(&action::TRIAL_BALANCE).long_running()
             .rest(RestBinding::new("GET", "/v1/financial-reports/{kind}")
-                .parameters(&["FinancialKind", "FinancialLedger", "StatementFrom", "StatementTo", "FinancialCode", "FinancialAccount", "CaseLimit", "ExportPage"]).error_statuses(&[404]))
+                .parameters(&["FinancialKind", "FinancialLedger", "StatementFrom", "StatementTo", "FinancialCode", "FinancialAccount", "CaseLimit", "ExportPage", "FinancialPresentation", "FinancialPrior", "FinancialConsolidated"]).error_statuses(&[404, 422]))
             .handler(get_report),
-        Operation::new(Writer, Permission::ReadBooks, "getChartOfAccounts", "Get the names and types of the account codes. You must be allowed to read all books.")
-            .with_targets(action::LEDGERS_AND_ACCOUNTS)
-            .rest(RestBinding::new("GET", "/v1/chart-of-accounts"))
-            .handler(get_chart),
-        Operation::new(Writer, Permission::CloseBooks, "setChartOfAccounts", "Replace the chart of accounts. Closed periods keep theirs.")
-            .changes_state()
-            .rest(RestBinding::new("PUT", "/v1/chart-of-accounts").error_statuses(&[422]))
-            .handler(set_chart),
     ]
-}
-
-fn chart_view(chart: &[ChartEntry]) -> ChartOfAccounts {
-    let accounts = chart.iter().map(|entry| ChartAccount {
-        code: entry.code.into(),
-        name: entry.name.as_str().into(),
-        account_type: entry.account_type.clone(),
-    });
-    ChartOfAccounts {
-        accounts: accounts.collect(),
-    }
-}
-
-async fn get_chart(state: ApiState, call: Call, input: Input) -> RestResult<ChartOfAccounts> {
-    params::parse_query(input.uri.query(), &[])?;
-    state.gateway.require_all_books(call.auth_request())?;
-    let controls = state.gateway.controls(call.auth_request())?;
-    json_response(&chart_view(controls.compliance().chart()))
-}
-
-async fn set_chart(
-    state: ApiState,
-    call: Call,
-    mut input: Input<ChartOfAccounts>,
-) -> RestResult<ChartOfAccounts> {
-    let body: ChartOfAccounts = input.read(&state, &call).await?.parse()?;
-    state.gateway.require_all_books(call.auth_request())?;
-    if body.accounts.len() > CHART_ENTRIES_MAX {
-        return Err(invalid_field(
-            "accounts",
-            format!("must have at most {CHART_ENTRIES_MAX} items"),
-        ));
-    }
-    let mut by_code = BTreeMap::new();
-    for (index, account) in body.accounts.into_iter().enumerate() {
-        let invalid = |field: &str, detail: &str| invalid_field(&format!("accounts/{index}/{field}"), detail);
-        let code = u16::try_from(account.code)
-            .ok()
-            .filter(|code| *code != 0 && !by_code.contains_key(code));
-        let code = code.ok_or_else(|| invalid("code", "must be from 1 to 65535, and appear once"))?;
-        if !ACCOUNT_TYPES.contains(&account.account_type.as_str()) {
-            return Err(invalid(
-                "account_type",
-                "must be asset, liability, equity, income or expense",
-            ));
-        }
-        if account.name.0.trim().is_empty() || account.name.0.contains(char::is_control) {
-            return Err(invalid("name", "must be one line of text"));
-        }
-        by_code.insert(
-            code,
-            ChartEntry {
-                code,
-                name: account.name.0,
-                account_type: account.account_type,
-            },
-        );
-    }
-    let chart: Vec<ChartEntry> = by_code.into_values().collect();
-    let view = chart_view(&chart);
-    state
-        .gateway
-        .set_compliance(call.auth_request(), ComplianceSetting::Chart(chart))
-        .await?;
-    json_response(&view)
 }
 
 fn parse_cursor(text: &str) -> Result<ReportCursor, ApiError> {
@@ -121,12 +49,59 @@ fn cursor_text(cursor: ReportCursor) -> String {
     }
 }
 
-fn parse_scope(state: &ApiState, kind: ReportKind, query: Option<&str>) -> Result<ReportScope, ApiError> {
+/// What a request asks for.
+struct Query {
+    /// Its ledger is 0 in a consolidated report.
+    scope: ReportScope,
+    is_fiscal: bool,
+    has_prior: bool,
+}
+
+fn parse_query(state: &ApiState, kind: ReportKind, query: Option<&str>) -> Result<Query, ApiError> {
     let values = params::parse_query(
         query,
-        &["ledger", "from", "to", "code", "account_id", "limit", "page"],
+        &[
+            "ledger",
+            "from",
+            "to",
+            "code",
+            "account_id",
+            "limit",
+            "page",
+            "presentation",
+            "prior",
+            "consolidated",
+        ],
     )?;
-    let [ledger, from, to, code, account, limit, page] = params::present(&values);
+    let [
+        ledger,
+        from,
+        to,
+        code,
+        account,
+        limit,
+        page,
+        presentation,
+        prior,
+        consolidated,
+    ] = params::present(&values);
+    let is_on = |name: &'static str, value: Option<&str>| match value {
+        None | Some("false") => Ok(false),
+        Some("true") => Ok(true),
+        Some(_) => Err(ApiError::invalid_parameter(name, "must be true or false")),
+    };
+    let (has_prior, is_consolidated) = (is_on("prior", prior)?, is_on("consolidated", consolidated)?);
+    let is_fiscal = match presentation {
+        None => is_consolidated,
+        Some("fiscal") => true,
+        Some("cumulative") if !is_consolidated => false,
+        Some(_) => {
+            return Err(ApiError::invalid_parameter(
+                "presentation",
+                "must be fiscal or, for one ledger, cumulative",
+            ));
+        }
+    };
     let is_list = matches!(kind, ReportKind::Accounts | ReportKind::GeneralLedger);
     for (name, is_misplaced) in [
         ("from", from.is_some() && kind == ReportKind::BalanceSheet),
@@ -136,22 +111,25 @@ fn parse_scope(state: &ApiState, kind: ReportKind, query: Option<&str>) -> Resul
         ),
         ("account_id", account.is_some() && !is_list),
         ("page", page.is_some() && !is_list),
+        ("prior", has_prior && !kind.is_statement()),
+        ("consolidated", is_consolidated && !kind.is_statement()),
+        ("ledger", is_consolidated && ledger.is_some()),
     ] {
         if is_misplaced {
             return Err(ApiError::invalid_parameter(name, "does not apply to this report"));
         }
     }
     let ledger = params::small_integer("ledger", ledger.unwrap_or("0"), u32::MAX)?;
-    if ledger == 0 {
+    if ledger == 0 && !is_consolidated {
         return Err(ApiError::invalid_parameter(
             "ledger",
             "must be the number of a ledger",
         ));
     }
-    let period = parse_period(state, [from, to], None, |error| {
+    let period = parse_accounting_period(state, [from, to], |error| {
         ApiError::invalid_parameter(error.parameter, error.text)
     })?;
-    Ok(ReportScope {
+    let scope = ReportScope {
         ledger: LedgerId(ledger),
         from: period.from,
         to: period.to,
@@ -161,60 +139,93 @@ fn parse_scope(state: &ApiState, kind: ReportKind, query: Option<&str>) -> Resul
             .transpose()?,
         limit: params::count_parameter("limit", limit, [1, 100, 1_000])?,
         cursor: page.map(parse_cursor).transpose()?,
+    };
+    Ok(Query {
+        scope,
+        is_fiscal,
+        has_prior,
     })
 }
 
 async fn get_report(state: ApiState, call: Call, input: Input) -> RestResult<FinancialReport> {
     let kind = ReportKind::from_name(&input.path_value).ok_or(ApiError::NotFound("report"))?;
-    let scope = parse_scope(&state, kind, input.uri.query())?;
+    let Query {
+        scope,
+        is_fiscal,
+        has_prior,
+    } = parse_query(&state, kind, input.uri.query())?;
     let (gateway, request) = (&state.gateway, call.auth_request());
-    let ledger = gateway.report_ledger(request, scope.ledger).await?;
-    let controls = gateway.controls(request)?;
-    let period = controls.compliance().period_containing(scope.to.0);
+    let calendar = gateway.accounting_calendar()?;
+    let columns = Box::pin(Columns::new(&state, &call, &calendar, kind, &scope, is_fiscal)).await?;
+    let mut differs_from_seal = false;
+    for ledger in &columns.ledgers {
+        differs_from_seal |= gateway
+            .differs_from_seal(request, ledger.ledger, scope.to)
+            .await?;
+    }
+    let period = calendar.compliance().period_containing(scope.to.0);
     let mut report = FinancialReport {
         ledger: scope.ledger.0,
-        currency: ledger.currency,
-        scale: ledger.scale,
+        currency: columns.currency.clone(),
+        scale: columns.scale,
         from: Uint64(scope.from.0),
         to: Uint64(scope.to.0),
-        time_zone: crate::compliance::time_zone::view(gateway.time_zone()?).time_zone,
+        time_zone: crate::compliance::time_zone::name_at(&state, &calendar, scope.to)?,
         // Until the trial balance is stored, a shard may not know of the close.
-        closed: period.is_some_and(|it| it.trial_balance.is_some()),
+        closed: period.is_some_and(|it| it.trial_balance.is_some()) && !differs_from_seal,
         restricted: false,
         sections: Vec::new(),
         result: None,
         entries: Vec::new(),
         next_page: None,
+        bank_name: calendar.compliance().accounting_at(scope.to.0).bank_name.clone(),
+        differs_from_seal,
+        prior: None,
+        rates: Vec::new(),
     };
-    if kind == ReportKind::GeneralLedger {
-        let page = Box::pin(gateway.report_entries(request, scope))
-            .await?
-            .into_inner();
-        report.restricted = page.is_restricted;
-        report.next_page = page.next.map(cursor_text);
-        report.entries = page.items.iter().map(entry_view).collect();
-        if scope.account.is_none() || scope.cursor.is_some() {
-            return json_response(&report);
+    match kind {
+        ReportKind::Accounts | ReportKind::GeneralLedger => {
+            Box::pin(fill_list(&state, &call, &calendar, kind, scope, &mut report)).await?
+        }
+        _ => {
+            let span = Span {
+                after: scope.before_start(),
+                to: scope.to,
+            };
+            Box::pin(columns.fill(&mut report, span, has_prior)).await?
         }
     }
-    let page = match kind {
-        ReportKind::Accounts | ReportKind::GeneralLedger => {
-            Box::pin(gateway.account_movements(request, scope)).await?
-        }
-        _ => Box::pin(gateway.code_movements(request, scope)).await?,
-    };
-    report.restricted |= page.is_restricted;
-    report.next_page = report.next_page.or(page.next.map(cursor_text));
-    sections::fill(
-        &mut report,
-        kind,
-        controls.compliance().chart_at(scope.to.0),
-        &page.items,
-    )?;
     json_response(&report)
 }
 
-fn entry_view(entry: &DatedEntry) -> ReportEntry {
+async fn fill_list(
+    state: &ApiState,
+    call: &Call,
+    calendar: &AccountingCalendar,
+    kind: ReportKind,
+    scope: ReportScope,
+    report: &mut FinancialReport,
+) -> Result<(), ApiError> {
+    let (gateway, request) = (&state.gateway, call.auth_request());
+    if kind == ReportKind::GeneralLedger {
+        let page = gateway.report_entries(request, scope).await?.into_inner();
+        report.restricted = page.is_restricted;
+        report.next_page = page.next.map(cursor_text);
+        report.entries = page.items.iter().map(|it| entry_view(calendar, it)).collect();
+        if scope.account.is_none() || scope.cursor.is_some() {
+            return Ok(());
+        }
+    }
+    let page = gateway.account_movements(request, scope).await?;
+    report.restricted |= page.is_restricted;
+    report.next_page = report.next_page.take().or(page.next.map(cursor_text));
+    let chart = calendar.compliance().chart_at(scope.to.0);
+    let lines = sections::classify(kind, chart, &page.items)?;
+    (report.sections, report.result) = sections::group(kind, chart, &lines, report.restricted);
+    Ok(())
+}
+
+fn entry_view(calendar: &AccountingCalendar, entry: &DatedEntry) -> ReportEntry {
     let (transfer, facts) = (&entry.row.transfer, entry.row.facts.as_deref());
     let party = |id: AccountId, code: Option<u16>, party: Option<&auth::Party>| ReportParty {
         account_id: Decimal(id.0),
@@ -230,6 +241,7 @@ fn entry_view(entry: &DatedEntry) -> ReportEntry {
         transfer_id: Decimal(transfer.id.0),
         timestamp: Uint64(transfer.timestamp.0),
         accounting_time: Uint64(entry.accounting_time.0),
+        accounting_date: calendar.day_at(entry.accounting_time).to_string(),
         debit: party(
             transfer.debit_account_id,
             debit_code,

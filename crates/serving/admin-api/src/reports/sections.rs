@@ -1,22 +1,56 @@
 //! Groups movements into a report's sections, and adds them up.
 
 use api::error::ApiError;
-use api_types::reports::{
-    FinancialReport, ReportAmounts, ReportKind, ReportLine, ReportSection, UNCLASSIFIED,
-};
+use api_types::reports::{LineRole, ReportAmounts, ReportKind, ReportLine, ReportSection, UNCLASSIFIED};
 use api_types::values::{Decimal, SignedDecimal};
 use auth::Movement;
+use compliance::Posted;
 use controls::compliance::ChartEntry;
-use ledger::SignedAmount;
+use ledger::{AccountId, SignedAmount};
 
 /// With totals up to this, no sum over all account codes overflows.
-const TOTAL_MAX: u128 = 1 << 108;
+pub(super) const TOTAL_MAX: u128 = 1 << 108;
+const EARNINGS: &str = "earnings";
+/// The only section of a report that does not group by account type.
+pub(super) const ALL: &str = "all";
 
 #[derive(Clone, Copy, Default, PartialEq)]
-struct Sums {
-    opening: i128,
-    debits: i128,
-    credits: i128,
+pub(super) struct Sums {
+    pub opening: i128,
+    pub debits: i128,
+    pub credits: i128,
+}
+
+/// A line before it is grouped.
+#[derive(Clone, Default)]
+pub(super) struct Line {
+    pub section: String,
+    pub code: u16,
+    pub role: Option<LineRole>,
+    pub account: Option<AccountId>,
+    /// Empty if the chart names it.
+    pub name: String,
+    pub sums: Sums,
+}
+
+pub(super) fn too_large() -> ApiError {
+    ApiError::invalid_parameter("ledger", "has totals above 2^108, which reports cannot add up")
+}
+
+pub(super) fn require_addable(totals: &Posted) -> Result<(), ApiError> {
+    match totals.debits.max(totals.credits) <= TOTAL_MAX {
+        true => Ok(()),
+        false => Err(too_large()),
+    }
+}
+
+pub(super) fn entry_of(chart: &[ChartEntry], code: u16) -> Option<&ChartEntry> {
+    let index = chart.binary_search_by_key(&code, |it| it.code).ok()?;
+    Some(&chart[index])
+}
+
+pub(super) fn type_of(chart: &[ChartEntry], code: u16) -> &str {
+    entry_of(chart, code).map_or(UNCLASSIFIED, |it| &it.account_type)
 }
 
 fn signed(value: i128) -> SignedDecimal {
@@ -28,12 +62,7 @@ fn signed(value: i128) -> SignedDecimal {
 
 impl Sums {
     fn of(Movement { opening, closing, .. }: &Movement) -> Result<Self, ApiError> {
-        if closing.debits.max(closing.credits) > TOTAL_MAX {
-            return Err(ApiError::invalid_parameter(
-                "ledger",
-                "has totals above 2^108, which reports cannot add up",
-            ));
-        }
+        require_addable(closing)?;
         Ok(Self {
             opening: opening.debits as i128 - opening.credits as i128,
             debits: closing.debits as i128 - opening.debits as i128,
@@ -54,63 +83,78 @@ impl Sums {
     }
 }
 
-/// Sets the report's sections and its result.
-pub(super) fn fill(
-    report: &mut FinancialReport,
+/// One line for each movement that is not zero.
+pub(super) fn classify(
     kind: ReportKind,
     chart: &[ChartEntry],
     movements: &[Movement],
-) -> Result<(), ApiError> {
+) -> Result<Vec<Line>, ApiError> {
+    let mut lines = Vec::new();
+    for movement in movements {
+        let section = match type_of(chart, movement.code) {
+            _ if !kind.is_statement() => ALL,
+            "income" | "expense" if kind == ReportKind::BalanceSheet => EARNINGS,
+            account_type => account_type,
+        };
+        lines.push(Line {
+            section: section.to_owned(),
+            code: movement.code,
+            role: None,
+            account: movement.account,
+            name: movement.name.clone(),
+            sums: Sums::of(movement)?,
+        });
+    }
+    lines.retain(|it| it.sums != Sums::default());
+    Ok(lines)
+}
+
+/// Removes the section that a fiscal balance sheet replaces with derived lines.
+pub(super) fn remove_earnings(sections: &mut Vec<ReportSection>) {
+    sections.retain(|it| it.name != EARNINGS);
+}
+
+/// The report's sections and its result.
+pub(super) fn group(
+    kind: ReportKind,
+    chart: &[ChartEntry],
+    lines: &[Line],
+    is_restricted: bool,
+) -> (Vec<ReportSection>, Option<SignedDecimal>) {
     let names: &[&str] = match kind {
-        ReportKind::BalanceSheet => &["asset", "liability", "equity", "earnings", UNCLASSIFIED],
+        ReportKind::BalanceSheet => &["asset", "liability", "equity", EARNINGS, UNCLASSIFIED],
         ReportKind::IncomeStatement => &["income", "expense", UNCLASSIFIED],
-        ReportKind::TrialBalance | ReportKind::Accounts | ReportKind::GeneralLedger => &["all"],
+        ReportKind::TrialBalance | ReportKind::Accounts | ReportKind::GeneralLedger => &[ALL],
     };
-    let is_statement = matches!(kind, ReportKind::BalanceSheet | ReportKind::IncomeStatement);
-    let has_totals = !report.restricted && (is_statement || kind == ReportKind::TrialBalance);
-    let mut result = (has_totals && is_statement).then_some(0_i128);
+    let has_totals = !is_restricted && (kind.is_statement() || kind == ReportKind::TrialBalance);
+    let mut result = (has_totals && kind.is_statement()).then_some(0_i128);
+    let mut sections = Vec::new();
     for &name in names {
-        let mut lines = Vec::new();
-        let mut total = Sums::default();
-        for movement in movements {
-            let entry = chart
-                .binary_search_by_key(&movement.code, |it| it.code)
-                .ok()
-                .map(|index| &chart[index]);
-            let section = match entry.map_or(UNCLASSIFIED, |it| it.account_type.as_str()) {
-                _ if !is_statement => "all",
-                "income" | "expense" if kind == ReportKind::BalanceSheet => "earnings",
-                account_type => account_type,
-            };
-            let sums = Sums::of(movement)?;
-            if section != name || sums == Sums::default() {
-                continue;
-            }
-            total.opening += sums.opening;
-            total.debits += sums.debits;
-            total.credits += sums.credits;
-            lines.push(ReportLine {
-                code: movement.code.into(),
-                account_id: movement.account.map(|id| Decimal(id.0)),
-                name: entry
-                    .filter(|_| movement.name.is_empty())
-                    .map_or(&movement.name, |it| &it.name)
-                    .clone(),
-                amounts: sums.view(name),
+        let (mut shown, mut total) = (Vec::new(), Sums::default());
+        for line in lines.iter().filter(|it| it.section == name) {
+            total.opening += line.sums.opening;
+            total.debits += line.sums.debits;
+            total.credits += line.sums.credits;
+            let entry = entry_of(chart, line.code).filter(|_| line.name.is_empty());
+            shown.push(ReportLine {
+                code: line.code.into(),
+                role: line.role,
+                account_id: line.account.map(|id| Decimal(id.0)),
+                name: entry.map_or(&line.name, |it| &it.name).clone(),
+                amounts: line.sums.view(name),
             });
         }
         match name {
-            UNCLASSIFIED if lines.is_empty() => continue,
+            UNCLASSIFIED if shown.is_empty() => continue,
             UNCLASSIFIED => result = None,
             "asset" => {}
             _ => result = result.map(|sum| sum + total.credits - total.debits),
         }
-        report.sections.push(ReportSection {
+        sections.push(ReportSection {
             name: name.to_owned(),
-            lines,
+            lines: shown,
             total: has_totals.then(|| total.view(name)),
         });
     }
-    report.result = result.map(signed);
-    Ok(())
+    (sections, result.map(signed))
 }

@@ -23,9 +23,19 @@ pub struct PeriodSummary {
     /// Who closed it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub closed_by: Option<String>,
-    /// SHA-256 of all balances at the cut-off. Absent while the trial balance is being computed.
+    /// SHA-256 of all balances at the cut-off, by booking time. Absent while the trial balance is being computed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sha256: Option<String>,
+    /// SHA-256 of what the reports show: all totals by accounting date, and the period's days, chart, settings and rates. Absent
+    /// while it is being computed, and if the period was closed before rules version 10.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seal: Option<String>,
+    /// The zone of its days. Present for a period that gets a seal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// True if a restore or a replay has affected it. `getPeriod` then compares the books with the seal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restored: bool,
 }
 
 /// A closed period with its trial balance.
@@ -33,8 +43,54 @@ pub struct PeriodSummary {
 pub struct ClosedPeriod {
     #[serde(flatten)]
     pub summary: PeriodSummary,
-    /// Each ledger that had accounts before the cut-off.
+    /// Each ledger that had accounts before the cut-off, by booking time.
     pub ledgers: Vec<PeriodLedger>,
+    /// The sealed totals by accounting date, which the reports show.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub figures: Vec<CodeFigures>,
+    /// True if the books no longer hold what was sealed, because history was lost and not replayed in full.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub differs_from_seal: bool,
+}
+
+/// The posted totals of an account code by accounting date, in minor units.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CodeFigures {
+    /// The ledger's number.
+    pub ledger: u32,
+    /// The account code.
+    pub code: u32,
+    /// All debits up to the cut-off.
+    pub debits: Decimal,
+    /// All credits up to the cut-off.
+    pub credits: Decimal,
+}
+
+/// What to check before a period is closed.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CloseChecklist {
+    /// The first time in the period, in nanoseconds since 1970.
+    pub from: Uint64,
+    /// The first time after the period.
+    pub cutoff: Uint64,
+    /// Its last day, such as 2026-11-30.
+    pub last_day: String,
+    /// The bank's time zone.
+    pub time_zone: String,
+    /// What the close would seal.
+    pub figures: Vec<CodeFigures>,
+    /// The codes with entries that the chart of accounts lacks. They prevent the close, unless `has_chart` is false.
+    pub unclassified_codes: Vec<u32>,
+    /// Whether the chart has any code.
+    pub has_chart: bool,
+    /// The open proposals with an accounting date in the period. The close outdates them.
+    pub dated_proposals: Vec<Uint64>,
+    /// The clearing accounts with breaks in or before the period that are still open.
+    pub accounts_with_breaks: Vec<Decimal>,
+    /// The currencies with entries that have no rate for the last day, if there is a reporting currency.
+    pub currencies_without_rate: Vec<String>,
+    /// Whether a replay of lost history is in progress or awaited.
+    pub awaits_replay: bool,
 }
 
 /// One ledger's trial balance at a cut-off.
@@ -74,7 +130,7 @@ pub struct PeriodSums {
 pub struct ClosePeriod {
     /// The period's last month (`2026-11`), day (`2026-11-30`) or time (RFC 3339), or `now`.
     pub through: String,
-    /// The zone of a month or a day, such as `Asia/Almaty`. Default: the bank's time zone.
+    /// The zone of a month or a day, such as `Asia/Almaty`. It must give the same cut-off as the bank's time zone, which is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
     /// A name for people. Default: the text of `through`.

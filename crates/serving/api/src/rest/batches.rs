@@ -218,11 +218,12 @@ async fn create_transaction(
         parsed.head.id = key.derived_id(0);
     }
     if let Some(date) = parsed.accounting_date {
-        Box::pin(
-            state
-                .gateway
-                .set_accounting_date(call.auth_request(), &mut parsed.head, date),
-        )
+        Box::pin(state.gateway.set_accounting_date(
+            call.auth_request(),
+            &mut parsed.head,
+            date,
+            parsed.is_closing_entry,
+        ))
         .await?;
     }
     let (legs, text) = legs_and_text(&state, &parsed)?;

@@ -50,7 +50,7 @@ pub const TRANSFER_FIELDS: [&str; 16] = [
 ];
 
 /// Fields of a transaction.
-pub const TRANSACTION_FIELDS: [&str; 11] = [
+pub const TRANSACTION_FIELDS: [&str; 12] = [
     "id",
     "postings",
     "code",
@@ -62,6 +62,7 @@ pub const TRANSACTION_FIELDS: [&str; 11] = [
     "pending",
     "timeout",
     "accounting_date",
+    "closing_entry",
 ];
 
 /// Fields of a posting.
@@ -109,6 +110,7 @@ pub struct ParsedTransaction {
     /// Set if the transaction is a hold: the seconds until it expires, or 0 for never.
     pub hold_timeout: Option<u32>,
     pub accounting_date: Option<jiff::civil::Date>,
+    pub is_closing_entry: bool,
 }
 
 /// Reads an object's fields by name, using a fixed table of known names.
@@ -198,9 +200,17 @@ impl<'a, 'p, const N: usize> FieldReader<'a, 'p, N> {
         {
             return Err(path.invalid("cannot be combined with `pending`, `user_data_64` or `user_data_32`"));
         }
-        let date = jiff::civil::Date::strptime("%F", value.string(&path)?.as_bytes());
-        date.map(Some)
-            .map_err(|_| path.invalid("must be a day such as 2026-11-30"))
+        parse_day(&value.string(&path)?, &path).map(Some)
+    }
+
+    fn is_closing_entry(&self) -> Result<bool, ApiError> {
+        match self.value("closing_entry") {
+            Some((value, path)) if value.boolean(&path)? => match self.value("accounting_date") {
+                Some(_) => Ok(true),
+                None => Err(path.invalid("needs an `accounting_date`")),
+            },
+            _ => Ok(false),
+        }
     }
 
     fn hold_timeout(&self) -> Result<Option<u32>, ApiError> {
@@ -386,6 +396,11 @@ fn requested_amount<const N: usize>(
     Err(Path::Key(&fields.path, "amount").invalid("is missing"))
 }
 
+/// A calendar day.
+pub fn parse_day(text: &str, path: &Path<'_>) -> Result<jiff::civil::Date, ApiError> {
+    jiff::civil::Date::strptime("%F", text).map_err(|_| path.invalid("must be a day such as 2026-11-30"))
+}
+
 /// `{"ids": […]}`
 pub fn parse_ids(body: &[u8]) -> Result<Vec<u128>, ApiError> {
     let array_path = Path::Key(&Path::Root, "ids");
@@ -428,6 +443,7 @@ pub fn parse_transaction(body: &[u8]) -> Result<ParsedTransaction, ApiError> {
         reference: fields.reference()?,
         hold_timeout: fields.hold_timeout()?,
         accounting_date: fields.accounting_date()?,
+        is_closing_entry: fields.is_closing_entry()?,
     })
 }
 

@@ -131,7 +131,7 @@ async fn reverse_transaction(
         let detail = "must not be false here; use /v1/transactions/{id}/refunds to refund a part";
         return Err(BodyPath::Key(&BodyPath::Root, "whole_transaction").invalid(detail));
     }
-    let reversal = follow_up(&input.headers, body.id, body.metadata)?;
+    let reversal = super::transfers::reversal(&input.headers, body)?;
     let result = state
         .gateway
         .refund_transaction(call.auth_request(), original, None, &reversal)

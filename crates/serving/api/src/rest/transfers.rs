@@ -182,7 +182,17 @@ pub(super) fn follow_up(
             metadata: metadata.map(|json| json.0),
             reference: None,
         },
+        accounting_date: None,
         idempotency_key: idempotency_key(headers)?.map(<[u8]>::to_vec),
+    })
+}
+
+pub(super) fn reversal(headers: &HeaderMap, body: CreateReversal) -> Result<FollowUp, ApiError> {
+    let path = BodyPath::Key(&BodyPath::Root, "accounting_date");
+    let date = body.accounting_date.map(|text| requests::parse_day(&text, &path));
+    Ok(FollowUp {
+        accounting_date: date.transpose()?,
+        ..follow_up(headers, body.id, body.metadata)?
     })
 }
 
@@ -229,9 +239,10 @@ async fn reverse_transfer(
 ) -> RestResult<Booking> {
     let original = TransferId(params::path_id(&input.path_value)?);
     let body = input.read(&state, &call).await?.parse_with_nulls()?;
-    let reversal = follow_up(&input.headers, body.id, body.metadata)?;
+    let is_whole = body.whole_transaction;
+    let reversal = reversal(&input.headers, body)?;
     let (gateway, request) = (&state.gateway, call.auth_request());
-    let result = match body.whole_transaction {
+    let result = match is_whole {
         Some(true) => gateway.reverse_chain(request, original, &reversal).await?,
         _ => {
             gateway
@@ -275,11 +286,12 @@ async fn preview_transaction(
         parsed.head.id = unused_id();
     }
     if let Some(date) = parsed.accounting_date {
-        Box::pin(
-            state
-                .gateway
-                .set_accounting_date(call.auth_request(), &mut parsed.head, date),
-        )
+        Box::pin(state.gateway.set_accounting_date(
+            call.auth_request(),
+            &mut parsed.head,
+            date,
+            parsed.is_closing_entry,
+        ))
         .await?;
     }
     let (legs, text) = legs_and_text(&state, &parsed)?;

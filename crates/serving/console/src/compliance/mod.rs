@@ -3,6 +3,7 @@
 
 mod cases;
 mod clearances;
+pub(crate) mod close_checklist;
 mod limit_review;
 mod limits;
 mod periods;

@@ -1,7 +1,7 @@
 //! Closed periods, the form that closes the next one, and the bank's time zone.
 
 use super::review::{self, Setting};
-use super::{complaint, finish};
+use super::{close_checklist, complaint, finish};
 use crate::dates::parse_day;
 use crate::json::parse_outcome;
 use crate::layout::PageResult;
@@ -9,6 +9,7 @@ use crate::money::directory::{Directory, is_probe, ledger_name};
 use crate::money::trial_balance;
 use crate::params::{Params, encode};
 use crate::problem::Problem;
+use crate::reports;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
 use api_types::accounts::Totals;
@@ -16,11 +17,13 @@ use api_types::compliance::periods::{
     ClosePeriod, ClosedPeriod, PeriodLedger, PeriodList, PeriodSummary, PeriodSums,
 };
 use api_types::ledgers::TrialBalanceLine;
+use api_types::reports::ReportKind;
 use api_types::time_zone::SetTimeZone;
 use api_types::values::Decimal;
 use axum::extract::Path;
 use axum::http::StatusCode;
 use maud::{Markup, html};
+use std::collections::BTreeSet;
 
 pub(super) const PATH: &str = "/console/periods";
 pub(super) const TIME_ZONE_PATH: &str = "/console/periods/time-zone";
@@ -37,13 +40,36 @@ pub(super) async fn list(v: Visitor) -> PageResult {
     overview(&v, &Params::default(), html! {}).await
 }
 
+fn through(form: &Params) -> String {
+    parse_day(form.get("through")).map_or_else(|| form.get("through").to_owned(), |day| day.to_string())
+}
+
+async fn checklist(v: &Visitor, form: &Params) -> PageResult {
+    let checklist = close_checklist::load(v, &through(form)).await?;
+    let fields = html! {
+        @for name in ["through", "name"] { (ui::hidden(name, form.get(name))) }
+        label.choice { input type="checkbox" name="confirmed" value="true" required; (t!(v, "period-confirm")) }
+        p.actions { button.danger { (t!(v, "period-close")) } a.button href=(PATH) { (t!(v, "ops-cancel")) } }
+    };
+    let content = html! {
+        (close_checklist::render(v, &checklist).await?)
+        @if !close_checklist::is_blocked(&checklist) { section.card { (ui::form(v, PATH, fields)) } }
+    };
+    Ok(v.page(&t!(v, "period-close"), content))
+}
+
 pub(super) async fn close(v: Visitor, form: Params) -> PageResult {
+    if review::is_due(&form) {
+        return match Box::pin(checklist(&v, &form)).await {
+            Err(problem) => finish(&v, Err(problem), async |notice| overview(&v, &form, notice).await).await,
+            page => page,
+        };
+    }
     let closed = match form.get("confirmed") {
         "" => Err(complaint("not_confirmed")),
         _ => {
             let body = ClosePeriod {
-                through: parse_day(form.get("through"))
-                    .map_or_else(|| form.get("through").to_owned(), |day| day.to_string()),
+                through: through(&form),
                 time_zone: form.given("time_zone").map(str::to_owned),
                 name: form.given("name").map(Into::into),
             };
@@ -97,11 +123,9 @@ async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     let fields = html! {
         div.columns {
             (field("through").hint(t!(v, "period-through-hint")).required())
-            (field("time_zone").hint(t!(v, "period-time_zone-hint")))
             (field("name"))
         }
-        label.choice { input type="checkbox" name="confirmed" value="true" required; (t!(v, "period-confirm")) }
-        p.actions { button.danger { (t!(v, "period-close")) } }
+        p.actions { button.primary { (t!(v, "period-checklist")) } }
     };
     let content = html! {
         (notice)
@@ -109,7 +133,7 @@ async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
             @if list.periods.is_empty() { (ui::empty(&t!(v, "periods-none"), html! {})) }
             @else { (ui::table(&t!(v, "periods"), head, rows)) }
         }
-        @if v.can("closePeriod") { (ui::card(&t!(v, "period-close"), ui::form(v, PATH, fields))) }
+        @if v.can("closePeriod") { (ui::card(&t!(v, "period-close"), review::form(v, PATH, fields))) }
         @if v.can("setTimeZone") { (time_zone_card(v, form)) }
     };
     Ok(v.page(&t!(v, "periods"), content))
@@ -119,6 +143,8 @@ pub(super) async fn show(v: Visitor, Path(cutoff): Path<String>) -> PageResult {
     let ClosedPeriod {
         summary: period,
         ledgers,
+        figures,
+        differs_from_seal,
     } = v.get_as(&format!("{API}/{}", encode(&cutoff))).await?;
     let directory = Directory::load(&v, &[]).await?;
     let is_computing = period.sha256.is_none();
@@ -130,15 +156,45 @@ pub(super) async fn show(v: Visitor, Path(cutoff): Path<String>) -> PageResult {
             html! { @if let Some(user) = period.closed_by.as_deref() { bdi { (user) } } },
         ),
         (
-            t!(v, "period-hash"),
-            html! { @if !is_computing { span.id { (period.sha256.as_deref().unwrap_or_default()) } } },
+            t!(v, "time-zone-name"),
+            ui::user_text(period.time_zone.as_deref()),
         ),
+        match &period.seal {
+            Some(seal) => (t!(v, "period-seal"), html! { span.id { (seal) } }),
+            None => (
+                t!(v, "period-hash"),
+                html! { @if let Some(hash) = &period.sha256 { span.id { (hash) } } },
+            ),
+        },
     ]);
+    let PeriodList { periods } = v.get_as(API).await?;
+    let from = periods
+        .iter()
+        .map(|it| it.cutoff.0)
+        .find(|it| *it < period.cutoff.0)
+        .unwrap_or(1);
+    let mut cards = Vec::new();
+    for ledger in BTreeSet::from_iter(figures.iter().map(|it| it.ledger)) {
+        cards.push(reports::card(&v, ReportKind::TrialBalance, ledger, from, period.cutoff.0).await?);
+    }
+    for ledger in ledgers
+        .iter()
+        .filter(|it| period.seal.is_none() && !is_probe(it.ledger))
+    {
+        let report = format!(
+            "/console/reports?kind=trial-balance&ledger={}&from={from}&to={}",
+            ledger.ledger,
+            period.cutoff.0 - 1
+        );
+        cards.push(html! { p { (t!(v, "period-by-booking-time")) " " a href=(report) { (t!(v, "financial-trial-balance")) } } });
+        cards.push(ledger_card(&v, ledger, &directory)?);
+    }
     let content = html! {
         div.stack id="period" data-poll[is_computing] {
             section.card { (facts) }
             @if is_computing { (ui::notice(Tone::Neutral, t!(v, "period-computing"))) }
-            @for ledger in ledgers.iter().filter(|ledger| !is_probe(ledger.ledger)) { (ledger_card(&v, ledger, &directory)?) }
+            @if differs_from_seal { (ui::notice(Tone::Bad, t!(v, "financial-differs"))) }
+            @for card in cards { (card) }
         }
     };
     Ok(v.page(&t!(v, "period-title", name = name(&v, &period)), content))

@@ -133,6 +133,10 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResul
         .chain(changed_accounts(&proposal))
         .collect();
     let directory = Directory::load(v, &accounts).await?;
+    let checklist = match proposal.cutoff.filter(|_| proposal.status == "pending") {
+        Some(cutoff) => Box::pin(crate::compliance::close_checklist::for_cutoff(v, cutoff.0)).await,
+        None => html! {},
+    };
     let content = html! {
         (notice)
         (outcome(v, &proposal))
@@ -146,6 +150,7 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResul
                 }
             }))
         }
+        (checklist)
         @if proposal.transfer_count > 0 { (transfers(v, &directory, &proposal, offset.parse().unwrap_or(0))) }
         @if proposal.status == "pending" { div.narrow { (decision(v, &proposal, form)) } }
     };

@@ -13,7 +13,7 @@ use crate::visitor::Visitor;
 use api_types::accounts::Side;
 use api_types::payments::Payment as WholePayment;
 use api_types::queries::Lookup;
-use api_types::transactions::{Posting, stated_accounting_time};
+use api_types::transactions::Posting;
 use api_types::transfers::{StoredTransfer, TransferPage};
 use api_types::values::{Decimal, Id};
 use axum::extract::Path;
@@ -292,7 +292,6 @@ pub(super) async fn show_transaction(v: Visitor, Path(id): Path<String>, params:
         .first()
         .map(|it| it.facts.clone())
         .unwrap_or_default();
-    let accounting_time = stated_accounting_time(transaction.user_data_64.0, transaction.user_data_32);
     let expiry = chain
         .legs
         .iter()
@@ -307,7 +306,7 @@ pub(super) async fn show_transaction(v: Visitor, Path(id): Path<String>, params:
         (t!(v, "money-time"), v.time(transaction.timestamp)),
         (
             t!(v, "financial-date-stated"),
-            html! { @if let Some(time) = accounting_time { (v.date(time.into())) } },
+            html! { @if let Some(day) = &text.accounting_date { (v.day(day)) } },
         ),
         author_fact(&v, payment),
         (

@@ -2,9 +2,10 @@
 
 use crate::layout::{PageResult, redirect};
 use crate::params::{Params, url};
-use crate::ui::{self, Field};
+use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
 use api_types::reports::{ACCOUNT_TYPES, ChartAccount, ChartOfAccounts};
+use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use maud::{Markup, html};
 
@@ -18,12 +19,20 @@ pub(super) async fn show(v: Visitor, params: Params) -> PageResult {
 pub(super) async fn save(v: Visitor, form: Params) -> PageResult {
     let mut chart: ChartOfAccounts = v.get_as(API).await?;
     let code: u32 = form.get("code").parse().unwrap_or_default();
+    // Only a code that was chosen in the table is replaced, so that a typing error reclassifies nothing.
+    if form.get("chosen") != form.get("code") && chart.accounts.iter().any(|it| it.code == code) {
+        let notice = ui::notice(Tone::Bad, t!(v, "financial-code-exists"));
+        return Ok((StatusCode::CONFLICT, page(&v, &form, notice).await?).into_response());
+    }
     chart.accounts.retain(|it| it.code != code);
     if form.given("remove").is_none() {
         chart.accounts.push(ChartAccount {
             code,
             name: form.get("name").into(),
             account_type: form.get("type").to_owned(),
+            opposite_code: form
+                .given("opposite-code")
+                .map(|it| it.parse().unwrap_or_default()),
         });
     }
     match v.put(API, &chart).await {
@@ -48,13 +57,18 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
                 ("code", &it.code.to_string()),
                 ("name", &it.name.0),
                 ("type", &it.account_type),
+                (
+                    "opposite-code",
+                    &it.opposite_code.map(|it| it.to_string()).unwrap_or_default(),
+                ),
+                ("chosen", &it.code.to_string()),
             ],
         )
     };
-    let head = html! { @for key in ["code", "name", "type"] { th { (label(key)) } } };
+    let head = html! { @for key in ["code", "name", "type", "opposite-code"] { th { (label(key)) } } };
     let rows = html! {
         @for account in &chart.accounts {
-            tr { td { a href=(edit(account)) { (account.code) } } td { bdi { (account.name.0) } } td { (label(&account.account_type)) } }
+            tr { td { a href=(edit(account)) { (account.code) } } td { bdi { (account.name.0) } } td { (label(&account.account_type)) } td { @if let Some(code) = account.opposite_code { (code) } } }
         }
     };
     let fields = html! {
@@ -63,9 +77,11 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
             (field("name"))
             (field("type").options(ACCOUNT_TYPES.map(|name| (name, label(name)))))
         }
+        (Field::new("opposite-code", label("opposite-code"), form.get("opposite-code")).kind("number").hint(label("opposite-code-hint")))
+        (ui::hidden("chosen", form.get("chosen")))
         p.actions {
             button.primary { (t!(v, "compliance-save")) }
-            @if form.given("code").is_some() { button name="remove" value="true" { (label("remove")) } }
+            @if form.given("chosen").is_some() { button name="remove" value="true" { (label("remove")) } }
         }
     };
     let content = html! {

@@ -95,7 +95,7 @@ fn cell(v: &Visitor, cell: &Cell, link: Option<String>) -> Markup {
             let scale = number.split_once('.').map_or(0, |(_, fraction)| fraction.len());
             html! { td.number { (v.amount(number.replace('.', ""), scale)) } }
         }
-        (Cell::Text(text), Some(link)) => html! { td { a href=(link) { (text) } } },
-        (Cell::Text(text), None) => html! { td { bdi { (text) } } },
+        (Cell::Text(text) | Cell::Date(text), Some(link)) => html! { td { a href=(link) { (text) } } },
+        (Cell::Text(text) | Cell::Date(text), None) => html! { td { bdi { (text) } } },
     }
 }

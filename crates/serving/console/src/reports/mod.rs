@@ -2,6 +2,7 @@
 
 mod chart;
 mod document;
+mod settings;
 pub(crate) mod statement;
 
 use crate::layout::PageResult;
@@ -23,11 +24,14 @@ use std::io;
 use table_export::{Format, TableWriter};
 
 const PATH: &str = "/console/reports";
+/// The value of `ledger` that stands for all of them.
+const ALL_LEDGERS: &str = "all";
 
 pub(crate) fn routes() -> Router {
     Router::new()
         .route(PATH, get(show))
         .route(chart::PATH, get(chart::show).merge(post(chart::save)))
+        .route(settings::PATH, get(settings::show).merge(post(settings::save)))
 }
 
 /// Reads a report page by page.
@@ -46,9 +50,15 @@ impl Pages {
     }
 
     async fn read(&mut self) -> Result<Vec<Row>, Problem> {
-        let mut query = ["ledger", "to", "code", "account_id", "limit", "page"]
+        let mut query = ["to", "code", "account_id", "limit", "page"]
             .map(|name| (name, self.params.get(name)))
             .to_vec();
+        query.push(match self.params.get("ledger") {
+            ALL_LEDGERS => ("consolidated", "true"),
+            number => ("ledger", number),
+        });
+        query.push(("presentation", "fiscal"));
+        query.extend(self.kind.is_statement().then_some(("prior", "true")));
         if self.kind != ReportKind::BalanceSheet {
             query.push(("from", self.params.get("from")));
         }
@@ -109,6 +119,30 @@ impl Pages {
     }
 }
 
+/// A report as a card of another page. It covers the times from `from` and before `cutoff`.
+pub(crate) async fn card(
+    v: &Visitor,
+    kind: ReportKind,
+    ledger: u32,
+    from: u64,
+    cutoff: u64,
+) -> Result<Markup, Problem> {
+    let mut params = Params::default();
+    params.set("ledger", ledger.to_string());
+    params.set("from", from.to_string());
+    params.set("to", (cutoff - 1).to_string());
+    let open = html! { a href=(link(&params, kind, &[])) { (t!(v, "financial-show")) } };
+    let mut pages = Pages {
+        v: v.clone(),
+        kind,
+        params,
+        has_ids: false,
+        is_restricted: None,
+    };
+    let tables = document::tables(v, &pages.read().await?, |_| None);
+    Ok(ui::card_with(&title(v, kind), open, tables))
+}
+
 /// A report on the same ledger and period.
 fn link(params: &Params, kind: ReportKind, more: &[(&str, &str)]) -> String {
     let kept = ["ledger", "from", "to"].map(|name| (name, params.get(name)));
@@ -136,6 +170,9 @@ async fn show(v: Visitor, mut params: Params) -> PageResult {
         params.set("to", now.strftime("%F").to_string());
     }
     let kind = ReportKind::from_name(params.get("kind")).unwrap_or(ReportKind::BalanceSheet);
+    if params.get("ledger") == ALL_LEDGERS && !kind.is_statement() {
+        params.set("ledger", last.ledger.to_string());
+    }
     // A balance sheet has no first day, but its links need one that is not after the last.
     if kind == ReportKind::BalanceSheet && params.given("to").is_some_and(|to| to < params.get("from")) {
         params.set("from", "");
@@ -158,13 +195,19 @@ async fn show(v: Visitor, mut params: Params) -> PageResult {
     }
     let filters = filters(&v, kind, &params, &ledgers);
     let rows = match pages.read().await {
-        Err(problem) if problem.status == StatusCode::BAD_REQUEST => {
+        Err(problem)
+            if matches!(
+                problem.status,
+                StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY
+            ) =>
+        {
             let content = html! { (ui::problem_notice(&v, &problem)) (filters) };
             return Ok((problem.status, v.page(&heading, content)).into_response());
         }
         rows => rows?,
     };
     let drill_down = |row: RowKind| match row {
+        RowKind::Code(_) if params.get("ledger") == ALL_LEDGERS => None,
         RowKind::Code(code) => Some(link(
             &params,
             ReportKind::Accounts,
@@ -177,7 +220,7 @@ async fn show(v: Visitor, mut params: Params) -> PageResult {
             &[("account_id", &id.to_string())],
         )),
         RowKind::Transfer(id) => Some(format!("/console/transfers/{id}")),
-        RowKind::Note | RowKind::Header | RowKind::Summary => None,
+        RowKind::Note | RowKind::Header | RowKind::Summary | RowKind::Derived => None,
     };
     let page_link = |page: &str| {
         link(
@@ -201,8 +244,15 @@ async fn show(v: Visitor, mut params: Params) -> PageResult {
 
 fn filters(v: &Visitor, kind: ReportKind, params: &Params, ledgers: &[Ledger]) -> Markup {
     let field = |name: &str, label: String| Field::new(name, label, params.get(name));
-    let ledger = field("ledger", t!(v, "financial-currency"))
-        .options(ledgers.iter().map(|it| (it.ledger.to_string(), ledger_name(it))));
+    let all = kind
+        .is_statement()
+        .then(|| (ALL_LEDGERS.to_owned(), t!(v, "financial-consolidated")));
+    let ledger = field("ledger", t!(v, "financial-currency")).options(
+        ledgers
+            .iter()
+            .map(|it| (it.ledger.to_string(), ledger_name(it)))
+            .chain(all),
+    );
     let has_start = kind != ReportKind::BalanceSheet;
     html! {
         p.actions {
@@ -210,6 +260,8 @@ fn filters(v: &Visitor, kind: ReportKind, params: &Params, ledgers: &[Ledger]) -
                 a.button href=(link(params, other, &[])) aria-current=[(other == kind).then_some("true")] { (title(v, other)) }
             }
             @if v.can("getChartOfAccounts") { a.button href=(chart::PATH) { (t!(v, "financial-chart")) } }
+            @if v.can("getAccountingSettings") { a.button href=(settings::PATH) { (t!(v, "financial-settings")) } }
+            @if v.can("createTransaction") { a.button href="/console/transfers/new-transaction" { (t!(v, "financial-journal-entry")) } }
         }
         section.card {
             form.fields action=(PATH) {

@@ -119,7 +119,7 @@ fn rows(v: &Visitor, statement: &Statement, has_ids: bool) -> Vec<Row> {
         summary("opening", balance(&statement.opening_balance)),
     ];
     for entry in &statement.entries {
-        let mut cells = vec![Cell::Text(to_minute(&entry.timestamp))];
+        let mut cells = vec![Cell::Date(to_minute(&entry.timestamp))];
         cells.extend([&entry.other_name, &entry.other_account, &entry.remittance].map(text));
         cells.extend(on_side(entry.direction == "debit", &entry.amount));
         cells.extend(has_ids.then(|| Cell::text(entry.transfer_id)));

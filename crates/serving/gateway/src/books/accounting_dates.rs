@@ -1,100 +1,107 @@
-//! Accounting dates, which only the financial reports use. A dated transfer has a marker in `user_data_64`, and the
-//! last second of its day in `user_data_32`.
-//!
-//! Any client can write those fields, so it is [`accounting_time`] that keeps a closed period unchanged.
+//! Gives new transfers their accounting date. `controls::accounting_dates` describes its stored form.
 
+use crate::action::CLOSE_PERIOD;
 use crate::{AuthError, Gateway, Request};
-use api_types::transactions::{ACCOUNTING_DATE_MARKER, stated_accounting_time};
 use boxed_async::boxed;
-use controls::compliance::Compliance;
-use history::{Filter, Order};
+use compliance::AccountingCalendar;
+use controls::accounting_dates::{CLOSING_MARKER, DATE_MARKER, stated_second};
 use jiff::civil::Date;
-use ledger::{
-    EVENTS_PER_REQUEST_MAX, LedgerId, RowKind, TimestampNs, TransactionHead, Transfer, TransferFlags,
-    TransferId,
-};
-use node::{ReadError, TransferRecord};
+use ledger::{TransactionHead, Transfer, TransferId};
+use node::{SystemClock, TransferRecord};
 
 const SECOND_NS: u64 = 1_000_000_000;
+const DAY_S: u64 = 86_400;
 
-/// When a transfer counts in the reports: at its accounting date if that was open when it was booked.
-pub(super) fn accounting_time(compliance: &Compliance, transfer: &Transfer) -> TimestampNs {
-    let stated = stated_accounting_time(transfer.user_data_64.into(), transfer.user_data_32);
-    // An import chooses its own timestamp, and a capture inherits the fields of its hold.
-    let Some(stated) = stated.filter(|_| TransferFlags::LINKED.contains(transfer.flags)) else {
-        return transfer.timestamp;
+/// What policies see of an accounting date: 0 without one or for today, and 1 for yesterday.
+#[inline]
+pub(super) fn backdated_days(transfer: &Transfer) -> u16 {
+    let Some(last_second) = stated_second(transfer) else {
+        return 0;
     };
-    match compliance.period_containing(stated) {
-        Some(period) if period.closed.at <= transfer.timestamp.0 => transfer.timestamp,
-        _ => transfer.timestamp.min(TimestampNs(stated)),
-    }
+    let booked_at = match transfer.timestamp.0 {
+        0 => SystemClock::wall_clock_now().0,
+        time => time,
+    };
+    let days = (booked_at / SECOND_NS)
+        .saturating_sub(last_second.into())
+        .div_ceil(DAY_S);
+    days.try_into().unwrap_or(u16::MAX)
 }
 
 impl Gateway {
-    /// Gives a new transaction its accounting date. A retry passes even if the period has been closed since.
+    /// The days of the financial reports.
+    ///
+    /// # Errors
+    /// Like [`Self::time_zone`].
+    pub fn accounting_calendar(&self) -> Result<AccountingCalendar, AuthError> {
+        Ok(AccountingCalendar::new(
+            self.node.controls(),
+            self.time_zone()?.zone,
+        ))
+    }
+
+    /// Gives a new transaction its accounting date.
     #[boxed]
     pub async fn set_accounting_date(
         &self,
         request: Request<'_>,
         head: &mut TransactionHead,
         date: Date,
+        is_closing: bool,
     ) -> Result<(), AuthError> {
-        let invalid = |detail: &str| AuthError::invalid_field("/accounting_date", detail);
+        head.user_data_32 = self
+            .stored_date(request, date, TransferId(self.leg_id(head.id, 0)))
+            .await?;
+        head.user_data_64 = if is_closing { CLOSING_MARKER } else { DATE_MARKER };
+        Ok(())
+    }
+
+    /// The `user_data_32` of a chain that begins with this id. A retry passes even if the period has been closed or the zone has changed.
+    pub(super) async fn stored_date(
+        &self,
+        request: Request<'_>,
+        date: Date,
+        first: TransferId,
+    ) -> Result<u32, AuthError> {
+        self.admit(request.caller, request.action)?;
+        let invalid = |detail: String| AuthError::invalid_field("/accounting_date", detail);
         let zone = self.time_zone()?.zone;
         let first_second =
             |day: Date| u32::try_from(day.to_zoned(zone.clone()).ok()?.timestamp().as_second()).ok();
         let now = self.node.clock().trusted_now().0;
         let has_begun = first_second(date).is_some_and(|second| u64::from(second) * SECOND_NS <= now);
         let next_day = date.tomorrow().ok().and_then(first_second).filter(|_| has_begun);
-        let last_second = next_day.ok_or_else(|| invalid("must be a day from 1970 until today"))? - 1;
-        let closed_before = self.controls(request)?.compliance().closed_before();
-        if u64::from(last_second) * SECOND_NS < closed_before {
-            let first_leg = [TransferId(self.leg_id(head.id, 0))];
-            if self.transfer_records(request.deadline, &first_leg).await? == [TransferRecord::Unused] {
-                return Err(invalid("is in a closed period"));
-            }
+        let last_second =
+            next_day.ok_or_else(|| invalid("must be a day from 1970 until today".to_owned()))? - 1;
+        let calendar = self.accounting_calendar()?;
+        let is_closed = calendar.end_of(date).0 + 1 < calendar.compliance().closed_before() + SECOND_NS;
+        if !is_closed && calendar.compliance().first_zone().is_none() {
+            return Ok(last_second);
         }
-        head.user_data_64 = ACCOUNTING_DATE_MARKER;
-        head.user_data_32 = last_second;
-        Ok(())
+        match self.transfer_records(request.deadline, &[first]).await?.pop() {
+            Some(TransferRecord::Applied(stored, _)) if calendar.stated_day(&stored) == Some(date) => {
+                Ok(stored.user_data_32)
+            }
+            Some(TransferRecord::Unused) if is_closed => {
+                Err(invalid(format!("{date} is in a closed period")))
+            }
+            _ => Ok(last_second),
+        }
     }
 
-    /// The transfers that were booked after `cut`, but count at or before it. They have not passed the read filter.
-    pub(super) async fn backdated_across(
+    /// Reports leave closing entries out, so only those who may close the books can mark one.
+    pub(super) fn require_may_mark(
         &self,
-        ledger: LedgerId,
-        cut: TimestampNs,
-    ) -> Result<Vec<Transfer>, ReadError> {
-        let closed_at = self
-            .node
-            .controls()
-            .compliance()
-            .period_containing(cut.0)
-            .map(|it| it.closed.at);
-        let mut query = Filter {
-            ledger,
-            user_data_64: ACCOUNTING_DATE_MARKER,
-            timestamp_min: TimestampNs(cut.0 + 1),
-            timestamp_max: TimestampNs(closed_at.unwrap_or_default()),
-            limit: EVENTS_PER_REQUEST_MAX as u32,
-            order: Order::OldestFirst,
-            ..Filter::default()
-        };
-        let mut backdated = Vec::new();
-        loop {
-            let page = self.node.all_rows(query).await?;
-            let controls = self.node.controls();
-            for (row, _) in page.items {
-                if row.kind == RowKind::Applied
-                    && accounting_time(controls.compliance(), &row.transfer) <= cut
-                {
-                    backdated.push(row.transfer);
-                }
-            }
-            query.after = page.next_cursor;
-            if query.after.is_none() {
-                return Ok(backdated);
-            }
+        request: Request<'_>,
+        transfers: &[Transfer],
+    ) -> Result<(), AuthError> {
+        if !transfers.iter().any(|it| it.user_data_64 == CLOSING_MARKER) {
+            return Ok(());
         }
+        self.admit(request.caller, &CLOSE_PERIOD)
+            .or(Err(AuthError::Forbidden(
+                "a closing entry needs the permission close_books",
+            )))?;
+        self.require_rules(controls::compliance::ACCOUNTING_SINCE)
     }
 }

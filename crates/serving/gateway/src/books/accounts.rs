@@ -164,6 +164,7 @@ pub(crate) fn transfer_event(transfer: &Transfer, [debit, credit]: [Option<Accou
         ledger: transfer.ledger.0,
         amount: transfer.amount.0,
         code: transfer.code.0,
+        backdated_days: super::accounting_dates::backdated_days(transfer),
         flags: Flags {
             pending: has_any_flag(TransferFlags::PENDING),
             post: has_any_flag(TransferFlags::POST_PENDING_TRANSFER),

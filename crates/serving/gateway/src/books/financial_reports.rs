@@ -1,7 +1,6 @@
 //! The figures of the financial reports: posted totals and entries by accounting time. Each read obeys the policies of
 //! the operation that otherwise shows the same data.
 
-use super::accounting_dates::accounting_time;
 use super::accounts::account_ids;
 use super::read_filter::ReadFilter;
 use super::{Filtered, Page, PageToken, VisibleTransfer};
@@ -10,6 +9,8 @@ use crate::action::{
 };
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
+use compliance::{CodeTotals, DatedBooks, Posted, sum_by_code};
+use controls::compliance::Period;
 use evidence::record::SubjectKind;
 use history::{Filter, Order};
 use ledger::{
@@ -18,7 +19,7 @@ use ledger::{
 };
 use node::{AccountEntryFilter, ReadError};
 use payment_view::Completeness;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Before this rules version, another shard may run a release that cannot list its late copies.
 const SHARDED_REPORTS_SINCE: u32 = 9;
@@ -45,11 +46,25 @@ pub enum ReportCursor {
     Late(usize),
 }
 
-/// Posted totals. They saturate.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Posted {
-    pub debits: u128,
-    pub credits: u128,
+/// The totals of one ledger at the times that a report needs.
+#[derive(Debug, Default)]
+pub struct LedgerFigures {
+    /// By time.
+    pub totals: BTreeMap<TimestampNs, CodeTotals>,
+    pub closing_entries: Vec<ClosingEntry>,
+    /// Whether a policy may have hidden some accounts.
+    pub is_restricted: bool,
+}
+
+/// A transfer that is marked as closing a year.
+#[derive(Debug)]
+pub struct ClosingEntry {
+    pub accounting_time: TimestampNs,
+    pub amount: u128,
+    /// Of the debited and the credited account.
+    pub codes: [u16; 2],
+    /// Whether the caller may read each of them.
+    pub is_shown: [bool; 2],
 }
 
 /// The totals of an account code, or of one account, before and after a period.
@@ -79,22 +94,10 @@ pub struct ReportPage<T> {
     pub is_restricted: bool,
 }
 
-impl Posted {
-    fn increase(&mut self, debits: u128, credits: u128) {
-        self.debits = self.debits.saturating_add(debits);
-        self.credits = self.credits.saturating_add(credits);
-    }
-
-    fn post(&mut self, account: AccountId, transfer: &Transfer) {
-        match account == transfer.debit_account_id {
-            true => self.increase(transfer.amount.0, 0),
-            false => self.increase(0, transfer.amount.0),
-        }
-    }
-}
-
 impl ReportScope {
-    fn before_start(&self) -> TimestampNs {
+    /// The last time before the period.
+    #[must_use]
+    pub fn before_start(&self) -> TimestampNs {
         TimestampNs(self.from.0 - 1)
     }
 
@@ -157,91 +160,124 @@ impl Gateway {
         Ok(())
     }
 
-    /// The movement of each account code, in ascending order.
+    fn dated_books(&self) -> Result<DatedBooks<'_>, AuthError> {
+        Ok(self.compliance.dated_books(self.accounting_calendar()?))
+    }
+
+    /// The totals of each account code at each of the times.
     #[boxed]
-    pub async fn code_movements(
+    pub async fn ledger_figures(
         &self,
         request: Request<'_>,
-        scope: ReportScope,
-    ) -> Result<Filtered<ReportPage<Movement>>, AuthError> {
-        let filter = self.report_filter(request, scope.ledger)?;
-        let totals_at = |cut| {
-            self.await_read(
-                request.deadline,
-                Box::pin(self.code_totals(request, &filter, scope.ledger, cut)),
-            )
-        };
-        let opening = totals_at(scope.before_start()).await?;
-        let closing = totals_at(scope.to).await?;
-        let movements = closing.into_iter().map(|(code, closing)| Movement {
-            code,
-            opening: opening.get(&code).copied().unwrap_or_default(),
-            closing,
-            ..Movement::default()
-        });
-        Ok(Filtered(ReportPage {
-            items: movements.collect(),
-            next: None,
+        ledger: LedgerId,
+        cuts: Vec<TimestampNs>,
+    ) -> Result<Filtered<LedgerFigures>, AuthError> {
+        let filter = self.report_filter(request, ledger)?;
+        let mut books = self.dated_books()?;
+        let mut figures = LedgerFigures {
             is_restricted: !filter.shows_all_records(),
-        }))
+            ..LedgerFigures::default()
+        };
+        for cut in BTreeSet::from_iter(cuts) {
+            let totals = Box::pin(self.code_totals(&mut books, &filter, ledger, cut));
+            figures
+                .totals
+                .insert(cut, self.await_read(request.deadline, totals).await?);
+        }
+        for (accounting_time, transfer) in self
+            .await_read(request.deadline, books.closing_entries(ledger))
+            .await?
+        {
+            let ids = account_ids(&transfer);
+            let [Some(debit), Some(credit)] = self.account_facts(request.deadline, &ids).await?[..] else {
+                return Err(ReadError::Unavailable.into());
+            };
+            figures.closing_entries.push(ClosingEntry {
+                accounting_time,
+                amount: transfer.amount.0,
+                codes: [debit.code, credit.code],
+                is_shown: [
+                    filter.shows_facts(ids[0], debit),
+                    filter.shows_facts(ids[1], credit),
+                ],
+            });
+        }
+        Ok(Filtered(figures))
+    }
+
+    async fn sealed_totals(
+        &self,
+        period: &Period,
+        ledger: LedgerId,
+    ) -> Result<Option<CodeTotals>, AuthError> {
+        let Some((stored_at, _)) = period.trial_balance.as_ref().filter(|_| period.seal.is_some()) else {
+            return Ok(None);
+        };
+        let mut ledgers = self
+            .compliance
+            .stored_trial_balance(*stored_at)
+            .await?
+            .into_iter();
+        Ok(Some(
+            ledgers
+                .find(|it| it.ledger == ledger.0)
+                .map(|it| it.sealed)
+                .unwrap_or_default(),
+        ))
     }
 
     async fn code_totals(
         &self,
-        request: Request<'_>,
+        books: &mut DatedBooks<'_>,
         filter: &ReadFilter,
         ledger: LedgerId,
         cut: TimestampNs,
-    ) -> Result<BTreeMap<u16, Posted>, AuthError> {
-        let mut totals = BTreeMap::<u16, Posted>::new();
+    ) -> Result<CodeTotals, AuthError> {
         if cut.0 == 0 {
-            return Ok(totals);
+            return Ok(CodeTotals::new());
         }
-        let controls = self.node.controls();
-        let stored = controls
-            .compliance()
-            .period(cut.0 + 1)
-            .and_then(|it| it.trial_balance.as_ref());
-        if let Some((stored_at, _)) = stored.filter(|_| filter.shows_all_records()) {
-            let ledgers = self.compliance.stored_trial_balance(*stored_at).await?;
-            for line in ledgers
-                .iter()
-                .filter(|it| it.ledger == ledger.0)
-                .flat_map(|it| &it.lines)
-            {
-                let [_, debits, _, credits] = line.sums;
-                totals.insert(line.code, Posted { debits, credits });
-            }
+        if let Some(period) = books.calendar.compliance().period(cut.0 + 1)
+            && filter.shows_all_records()
+            && !books.is_restored(cut.0 + 1, period)
+            && let Some(sealed) = self.sealed_totals(period, ledger).await?
+        {
+            return Ok(sealed);
         }
-        // Earlier rules stored posted money in transit under code 0, which the accounts resolve.
-        if totals.is_empty() || totals.get(&0).is_some_and(|it| *it != Posted::default()) {
-            totals.clear();
-            self.require_late_copies()?;
-            let accounts = self.node.ledger_accounts_at(ledger, cut).await?;
-            let filter = filter.clone();
-            let sum = move || {
-                for account in accounts.iter().filter(|it| filter.shows_account(it)) {
-                    let line = totals.entry(account.code.0).or_default();
-                    line.increase(
-                        account.balances.debits_posted.0,
-                        account.balances.credits_posted.0,
-                    );
-                }
-                Ok(totals)
+        self.require_late_copies()?;
+        let (accounts, filter) = (books.accounts_at(ledger, cut).await?, filter.clone());
+        let sum = move || Ok(sum_by_code(accounts.iter().filter(|it| filter.shows_account(it))));
+        Ok(node::run_query(sum).await?)
+    }
+
+    /// Whether lost history has left a ledger with other totals than the period that contains `time` has sealed.
+    #[boxed]
+    pub async fn differs_from_seal(
+        &self,
+        request: Request<'_>,
+        ledger: LedgerId,
+        time: TimestampNs,
+    ) -> Result<bool, AuthError> {
+        let filter = self.report_filter(request, ledger)?;
+        let mut books = self.dated_books()?;
+        let calendar = books.calendar.clone();
+        let period = calendar.compliance().periods_from(time.0).next();
+        let Some((&cutoff, period)) = period.filter(|(cutoff, it)| books.is_restored(**cutoff, it)) else {
+            return Ok(false);
+        };
+        let compare = async {
+            let Some(sealed) = self
+                .sealed_totals(period, ledger)
+                .await?
+                .filter(|_| filter.shows_all_records())
+            else {
+                return Ok::<_, AuthError>(false);
             };
-            totals = node::run_query(sum).await?;
-        }
-        for transfer in self.backdated_across(ledger, cut).await? {
-            let ids = account_ids(&transfer);
-            let found = self.account_facts(request.deadline, &ids).await?;
-            for (id, facts) in ids.into_iter().zip(found) {
-                let facts = facts.ok_or(ReadError::Unavailable)?;
-                if filter.shows_facts(id, facts) {
-                    totals.entry(facts.code).or_default().post(id, &transfer);
-                }
-            }
-        }
-        Ok(totals)
+            Ok(sealed
+                != self
+                    .code_totals(&mut books, &filter, ledger, TimestampNs(cutoff - 1))
+                    .await?)
+        };
+        self.await_read(request.deadline, Box::pin(compare)).await
     }
 
     /// For each account, the transfers that count at `cut` although its stored totals get them later.
@@ -260,7 +296,7 @@ impl Gateway {
                 .or_default()
                 .extend(Some(copy).filter(is_posted));
         }
-        for transfer in self.backdated_across(ledger, cut).await? {
+        for transfer in self.dated_books()?.booked_later(ledger, cut).await? {
             for account in account_ids(&transfer) {
                 late.entry(account).or_default().push(transfer);
             }
@@ -322,6 +358,7 @@ impl Gateway {
                 let mut totals = Posted {
                     debits: balances.debits_posted.0,
                     credits: balances.credits_posted.0,
+                    ..Posted::default()
                 };
                 for transfer in late[bound].get(&account.id).into_iter().flatten() {
                     totals.post(account.id, transfer);
@@ -384,10 +421,11 @@ impl Gateway {
             page.next = (end < late.len()).then_some(ReportCursor::Late(end));
             page.items.extend(late.into_iter().take(end).skip(start));
         }
-        let controls = self.node.controls();
+        let mut books = self.dated_books()?;
+        self.await_read(request.deadline, books.load(scope.from, scope.to))
+            .await?;
         page.items.retain(|it| {
-            it.transfer.ledger == scope.ledger
-                && accounting_time(controls.compliance(), &it.transfer) >= scope.from
+            it.transfer.ledger == scope.ledger && books.accounting_time(&it.transfer) >= scope.from
         });
         self.add_payment_facts(listing, &[&filter], &mut page.items, Completeness::BestEffort)
             .await?;
@@ -404,7 +442,7 @@ impl Gateway {
                 .map(|it| it.code)
         };
         let entries = page.items.into_iter().enumerate().map(|(index, row)| DatedEntry {
-            accounting_time: accounting_time(controls.compliance(), &row.transfer),
+            accounting_time: books.accounting_time(&row.transfer),
             codes: [code(2 * index), code(2 * index + 1)],
             row,
         });
@@ -461,7 +499,7 @@ impl Gateway {
                 .await?
                 .remove(&account)
                 .unwrap_or_default(),
-            None => self.backdated_across(scope.ledger, scope.to).await?,
+            None => self.dated_books()?.booked_later(scope.ledger, scope.to).await?,
         };
         let mut rows = Vec::new();
         for chunk in transfers.chunks(EVENTS_PER_REQUEST_MAX) {

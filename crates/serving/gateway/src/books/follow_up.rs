@@ -13,6 +13,8 @@ pub struct FollowUp {
     /// The id of the new transfer or transaction.
     pub id: u128,
     pub text: PaymentText,
+    /// Only a reversal has one.
+    pub accounting_date: Option<jiff::civil::Date>,
     /// The value of the `Idempotency-Key` header.
     pub idempotency_key: Option<Vec<u8>>,
 }

@@ -104,6 +104,9 @@ impl Gateway {
                 }
             }
             row.facts = Some(Box::new(facts));
+            if controls::accounting_dates::stated_second(&row.transfer).is_some() {
+                row.accounting_date = self.accounting_calendar()?.stated_day(&row.transfer);
+            }
         }
         let opened = Box::pin(self.holders_from_files(request, wanted)).await?;
         for (id, stored) in &opened {

@@ -217,7 +217,10 @@ impl Gateway {
             before,
             after: text.to_owned(),
         });
-        let write = self.put_documents(request, vec![document]);
+        let write = async {
+            self.keep_zone_before_mapping(request, text).await?;
+            self.put_documents(request, vec![document]).await
+        };
         self.with_second_person(request, ChangeKind::PaymentMapping, difference, write)
             .await?;
         self.replicate_mapping_zone(request).await

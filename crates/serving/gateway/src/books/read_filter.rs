@@ -57,6 +57,8 @@ pub struct VisibleTransfer {
     pub reference: Option<String>,
     /// Present once [`Gateway::with_payment_facts`] has added them.
     pub facts: Option<Box<payment_view::PaymentFacts>>,
+    /// The accounting date that it states. It is added with the facts.
+    pub accounting_date: Option<jiff::civil::Date>,
     /// It counts hidden rows too, so it must not reach the client.
     pub(super) number: ledger::RowNumber,
 }
@@ -206,6 +208,7 @@ impl Gateway {
                     transaction_id: view.transaction_id,
                     reference: view.reference,
                     facts: None,
+                    accounting_date: None,
                     number: view.number,
                 })
         });

@@ -7,11 +7,12 @@ use super::idempotency::KeyScope;
 use super::{FollowUp, HoldState, LegAmount, TransactionResult, TransferResults};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
+use controls::accounting_dates::{CLOSING_MARKER, DATE_MARKER};
 use ledger::{
     Amount, CreateTransferResult, RECORDS_SINCE, TransactionOutcome, Transfer, TransferFlags, TransferId,
 };
 use node::SubmitError;
-use records::{Records, RefundRefusal, refund_of};
+use records::{DATED_REFUNDS_SINCE, Records, RefundRefusal, refund_of};
 use std::collections::HashSet;
 
 /// A refund whose amount may still depend on earlier refunds.
@@ -155,15 +156,20 @@ impl Gateway {
         if let Some(key) = &mut key {
             key.ignores_amounts = is_reversal;
         }
+        let mut stored_date = None;
+        if let Some(date) = follow_up.accounting_date {
+            self.require_rules(DATED_REFUNDS_SINCE)?;
+            stored_date = Some(Box::pin(self.stored_date(request, date, refunds[0].id)).await?);
+        }
         let originals: Vec<_> = refunds.iter().map(|refund| refund.original.id).collect();
         let read_records = || self.await_read(request.deadline, self.node.refund_records(originals.clone()));
         loop {
-            let transfers = refund_transfers(&*read_records().await?, refunds);
+            let transfers = refund_transfers(&*read_records().await?, refunds, stored_date);
             let events = self.build_transaction(transaction, transfers.clone(), &follow_up.text)?;
             let result = Box::pin(self.create_chain(request, events, key.as_ref(), true)).await;
             let records = read_records().await.map_err(|_| AuthError::ResponseLost)?;
             // Another refund, or another attempt at this one, was booked after the remainder was read.
-            let is_outdated = is_reversal && refund_transfers(&records, refunds) != transfers;
+            let is_outdated = is_reversal && refund_transfers(&records, refunds, stored_date) != transfers;
             let result = match result {
                 Err(AuthError::Submit(SubmitError::RefundRefused(_))) if is_outdated => continue,
                 result => result?,
@@ -178,12 +184,19 @@ impl Gateway {
 }
 
 /// Builds a linked chain. A repeated reversal gets the amounts of its first attempt.
-fn refund_transfers(records: &Records, refunds: &[PlannedRefund]) -> Vec<Transfer> {
+fn refund_transfers(records: &Records, refunds: &[PlannedRefund], stored_date: Option<u32>) -> Vec<Transfer> {
     let transfers = refunds.iter().enumerate().map(|(index, refund)| {
         let PlannedRefund { id, original, amount } = *refund;
         let own_amount = records.refund_amount(original.id, id).unwrap_or_default();
         let remainder = Amount(original.amount.0 - records.refunded(original.id).0 + own_amount.0);
         let mut transfer = refund_of(&original, id, amount.unwrap_or(remainder));
+        if let Some(last_second) = stored_date {
+            transfer.user_data_32 = last_second;
+            transfer.user_data_64 = match original.user_data_64 {
+                CLOSING_MARKER => CLOSING_MARKER,
+                _ => DATE_MARKER,
+            };
+        }
         transfer
             .flags
             .set(TransferFlags::LINKED, index + 1 < refunds.len());

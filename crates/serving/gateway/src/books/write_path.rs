@@ -173,6 +173,7 @@ impl<'a> Admission<'a> {
                 return Err(SubmitError::MemoryFull.into());
             }
         }
+        gateway.require_may_mark(self.request, write.transfers())?;
         if !write.accounts().is_empty() {
             self.preconditions
                 .missing_accounts

@@ -20,6 +20,7 @@ fn random_comparison(rng: &mut StdRng) -> String {
         &[
             "context.amount",
             "context.code",
+            "context.backdated_days",
             "context.debit.code",
             "context.account.code",
         ],
@@ -136,6 +137,7 @@ fn random_event(rng: &mut StdRng, action: &Action) -> Event {
             ledger,
             amount: rng.random_range(0..5),
             code: rng.random_range(0..4),
+            backdated_days: rng.random_range(0..4),
             flags: Flags {
                 closing,
                 pending: rng.random(),
@@ -169,7 +171,7 @@ fn cedar_allows(
         .unwrap()
         .to_string();
     let context = json!({
-        "amount": event.amount as i64, "code": event.code, "flags": { "closing": event.flags.closing, "pending": event.flags.pending },
+        "amount": event.amount as i64, "code": event.code, "backdated_days": event.backdated_days, "flags": { "closing": event.flags.closing, "pending": event.flags.pending },
         "debit": party(event.debit), "credit": party(event.credit), "account": party(event.account),
         "time": { "__extn": { "fn": "datetime", "arg": time } },
     });

@@ -593,6 +593,17 @@ impl Transcript<'_> {
             ("listReconciliationMatches", "/v1/reconciliations/1/matches"),
             ("listPeriods", "/v1/periods"),
             ("getPeriod", "/v1/periods/1"),
+            ("getAccountingSettings", "/v1/accounting-settings"),
+            ("listExchangeRates", "/v1/exchange-rates"),
+            ("getCloseChecklist", "/v1/close-checklist?through=2020-01"),
+            (
+                "getFinancialReport",
+                "/v1/financial-reports/balance-sheet?ledger=978&presentation=fiscal&prior=true",
+            ),
+            (
+                "getFinancialReport",
+                "/v1/financial-reports/balance-sheet?consolidated=true",
+            ),
             ("getChartOfAccounts", "/v1/chart-of-accounts"),
             (
                 "getFinancialReport",

@@ -5,7 +5,7 @@
 use super::draft::WHOLE_FORM;
 use super::payment::{new_transfer, put_transfer, summary};
 use super::subject::Scheduled;
-use super::whole_transaction::{reversal_fields, reversal_plan};
+use super::whole_transaction::{date_field, reversal_fields, reversal_plan};
 use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::chain::{TransferInChain, refundable};
 use crate::money::transfer::party_facts;
@@ -176,6 +176,7 @@ fn refund(draft: &mut Draft, original: &StoredTransfer, amount: Option<u128>) ->
     let summary = html! {
         @if amount.is_some() { (one_leg_notice(draft, original)) }
         (summary(draft, &opposite, None))
+        @if let Some(date) = draft.params.given("accounting_date").filter(|_| amount.is_none()) { p { (t!(draft.v, "financial-date")) ": " (date) } }
     };
     let check = if original.facts.refund_of.is_some() {
         Check::Refused("transfer_is_a_refund")
@@ -195,6 +196,7 @@ fn refund(draft: &mut Draft, original: &StoredTransfer, amount: Option<u128>) ->
             CreateReversal {
                 id,
                 whole_transaction: None,
+                accounting_date: draft.params.given("accounting_date").map(str::to_owned),
                 metadata,
             },
         ),
@@ -254,6 +256,11 @@ impl MoneyForm for Reversal {
         subject.chain.settled.iter().all(is_fully_refunded)
     }
 
+    fn prefill(draft: &mut Draft, subject: &TransferInChain) {
+        let date = subject.transfer.facts.accounting_date.clone();
+        draft.params.set("accounting_date", date.unwrap_or_default());
+    }
+
     fn fields(draft: &Draft, subject: &TransferInChain) -> Markup {
         let original = &subject.transfer;
         if subject.chain.legs.len() > 1 {
@@ -263,6 +270,7 @@ impl MoneyForm for Reversal {
             p { (t!(draft.v, "reversal-hint")) }
             (subject_facts(draft, original, t!(draft.v, "refundable"), refundable(original)))
             (draft.description_field())
+            (date_field(draft))
         }
     }
 

@@ -31,7 +31,7 @@ fn new_ledger_fields(draft: &Draft) -> Markup {
             div.field-row {
                 (draft.field("currency", t!(v, "ledger-currency-code")).hint(t!(v, "ledger-currency-hint")))
                 (draft.field("scale", t!(v, "ledger-scale")).hint(t!(v, "ledger-scale-hint")))
-                (draft.field("number", t!(v, "ledger-number")))
+                (draft.field("number", t!(v, "ledger-number")).hint(t!(v, "ledger-number-hint")))
             }
         }
     }
@@ -39,8 +39,22 @@ fn new_ledger_fields(draft: &Draft) -> Markup {
 
 /// The description of a new ledger. A description is permanent, so a ledger that is in use is never given one.
 async fn new_ledger(draft: &mut Draft) -> Option<Ledger> {
-    let number = draft.integer("number", 1..=u32::MAX);
     let currency = draft.get("currency").to_uppercase();
+    if draft.get("number").is_empty() {
+        let ledgers = &draft.directory.ledgers;
+        if ledgers.iter().any(|it| it.currency == currency) {
+            return draft.reject("currency", t!(draft.v, "ledger-error-exists"));
+        }
+        // Other numbers stay above those of ISO 4217, which payment files may need later.
+        let next = ledgers
+            .iter()
+            .map(|it| it.ledger)
+            .fold(999, u32::max)
+            .saturating_add(1);
+        let number = payments::iso_currency(&currency).map_or(next, |it| it.number.into());
+        draft.params.set("number", number.to_string());
+    }
+    let number = draft.integer("number", 1..=u32::MAX);
     let scale = match payments::iso_currency(&currency) {
         Some(standard) if draft.get("scale").is_empty() => Some(u32::from(standard.minor_units)),
         _ => draft.integer("scale", 0..=SCALE_MAX),
@@ -238,8 +252,6 @@ impl MoneyForm for OpenAccount {
         if !chart.0.as_ref().is_some_and(Vec::is_empty) {
             draft.params.set("code", "");
         }
-        let last = draft.directory.ledgers.iter().map(|ledger| ledger.ledger).max();
-        draft.params.set("number", (last.unwrap_or(0) + 1).to_string());
     }
 
     fn fields(draft: &Draft, chart: &Chart) -> Markup {

@@ -60,6 +60,7 @@ pub(super) fn summary(draft: &Draft, postings: &[Posting], facts: &PaymentFacts)
         (postings_table(&draft.v, &draft.directory, postings))
         (text_lines(&draft.v, facts, &None))
         @if let Some(date) = draft.params.given("accounting_date") { p { (t!(draft.v, "financial-date")) ": " (date) } }
+        @if draft.params.given("closing_entry").is_some() { p { (t!(draft.v, "financial-closing-entry-yes")) } }
     }
 }
 
@@ -95,6 +96,10 @@ impl MoneyForm for Transaction {
             (draft.description_field())
             (draft.reference_field())
             (draft.field("accounting_date", t!(v, "financial-date")).kind("date").hint(t!(v, "financial-date-hint")))
+            @if v.can("closePeriod") {
+                @let kinds = [("", t!(v, "financial-closing-entry-no")), ("true", t!(v, "financial-closing-entry-yes"))];
+                (draft.field("closing_entry", t!(v, "financial-closing-entry")).options(kinds))
+            }
             (draft.code_field())
         }
     }
@@ -116,6 +121,7 @@ impl MoneyForm for Transaction {
             metadata,
             reference,
             accounting_date: draft.params.given("accounting_date").map(str::to_owned),
+            closing_entry: draft.params.given("closing_entry").map(|_| true),
             ..CreateTransaction::default()
         };
         Some(Plan {

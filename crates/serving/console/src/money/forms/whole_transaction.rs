@@ -4,6 +4,7 @@ use super::transaction::summary;
 use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::chain::{Chain, WholeTransaction, is_open, refundable};
 use crate::money::transfers::{self, own_facts};
+use crate::ui::Field;
 use crate::visitor::Visitor;
 use api_types::accounts::Side;
 use api_types::transactions::{CaptureTransaction, CreateTransaction, Posting, VoidTransaction};
@@ -61,11 +62,20 @@ fn all_legs(draft: &Draft, chain: &Chain) -> Markup {
     }
 }
 
+/// The forms start with the date of the original, so that a reversal corrects that day.
+pub(super) fn date_field(draft: &Draft) -> Field {
+    let field = draft.field("accounting_date", t!(draft.v, "financial-date"));
+    field
+        .kind("date")
+        .hint(t!(draft.v, "financial-reversal-date-hint"))
+}
+
 pub(super) fn reversal_fields(draft: &Draft, chain: &Chain) -> Markup {
     html! {
         p { (t!(draft.v, "reversal-hint")) }
         (all_legs(draft, chain))
         (draft.description_field())
+        (date_field(draft))
     }
 }
 
@@ -86,6 +96,7 @@ pub(super) fn reversal_plan(
     let reversal = CreateReversal {
         id: Id(draft.id()),
         whole_transaction: None,
+        accounting_date: draft.params.given("accounting_date").map(str::to_owned),
         metadata: metadata.as_ref().map(|json| Metadata(json.to_string())),
     };
     let summary = summary(draft, &postings, &own_facts(&metadata, None));
@@ -99,6 +110,7 @@ pub(super) fn reversal_plan(
         Some(leg) => Check::Transaction(Box::new(CreateTransaction {
             code: leg.code,
             postings: net,
+            accounting_date: reversal.accounting_date.clone(),
             metadata,
             ..CreateTransaction::default()
         })),
@@ -121,6 +133,15 @@ impl MoneyForm for Reversal {
 
     fn title(v: &Visitor) -> String {
         t!(v, "reversal")
+    }
+
+    fn prefill(draft: &mut Draft, original: &WholeTransaction) {
+        let date = original
+            .chain
+            .legs
+            .first()
+            .and_then(|it| it.facts.accounting_date.clone());
+        draft.params.set("accounting_date", date.unwrap_or_default());
     }
 
     fn fields(draft: &Draft, original: &WholeTransaction) -> Markup {

@@ -1,0 +1,121 @@
+//! What the maker and the approver of a close see beforehand, and what stops it.
+
+use super::time_zone;
+use crate::shared::within;
+use api::error::ApiError;
+use api::service::call::Call;
+use api::service::state::ApiState;
+use api_types::compliance::periods::{CloseChecklist, CodeFigures};
+use api_types::values::{Decimal, Uint64};
+use compliance::{CodeTotals, DatedFigures};
+use controls::compliance::ChartEntry;
+use ledger::{AccountId, TimestampNs};
+use node::SystemClock;
+use std::collections::BTreeSet;
+
+pub(super) fn code_figures(ledger: u32, totals: &CodeTotals) -> impl Iterator<Item = CodeFigures> {
+    totals.iter().map(move |(code, posted)| CodeFigures {
+        ledger,
+        code: (*code).into(),
+        debits: Decimal(posted.debits),
+        credits: Decimal(posted.credits),
+    })
+}
+
+fn unclassified_codes(chart: &[ChartEntry], figures: &DatedFigures) -> Vec<u32> {
+    let used: BTreeSet<u16> = figures
+        .ledgers
+        .values()
+        .flat_map(CodeTotals::keys)
+        .copied()
+        .collect();
+    let missing = used
+        .into_iter()
+        .filter(|code| chart.binary_search_by_key(code, |it| it.code).is_err());
+    missing.map(u32::from).collect()
+}
+
+pub(super) async fn figures_before(
+    state: &ApiState,
+    call: &Call,
+    cutoff: u64,
+) -> Result<DatedFigures, ApiError> {
+    let service = state.gateway.compliance_service(call.auth_request())?;
+    within(
+        call,
+        service.figures_before(state.gateway.accounting_calendar()?, cutoff),
+    )
+    .await
+}
+
+/// A closed period keeps its chart, so it would never get the totals that an unclassified code withholds.
+pub(crate) async fn require_closable(state: &ApiState, call: &Call, cutoff: u64) -> Result<(), ApiError> {
+    let controls = state.gateway.controls(call.auth_request())?;
+    let chart = controls.compliance().chart();
+    if chart.is_empty() || cutoff <= controls.compliance().closed_before() {
+        return Ok(());
+    }
+    let codes = unclassified_codes(chart, &figures_before(state, call, cutoff).await?);
+    if codes.is_empty() {
+        return Ok(());
+    }
+    let first: Vec<String> = codes.iter().take(20).map(u32::to_string).collect();
+    Err(ApiError::ComplianceRefused(format!(
+        "the chart of accounts lacks codes that have entries in or before this period; add {} before the close",
+        first.join(", ")
+    )))
+}
+
+pub(super) async fn read(state: &ApiState, call: &Call, cutoff: u64) -> Result<CloseChecklist, ApiError> {
+    let (gateway, request) = (&state.gateway, call.auth_request());
+    let service = gateway.compliance_service(request)?;
+    let calendar = gateway.accounting_calendar()?;
+    let (controls, compliance, end) = (
+        calendar.controls(),
+        calendar.compliance(),
+        TimestampNs(cutoff - 1),
+    );
+    let (last_day, now) = (calendar.day_at(end), SystemClock::wall_clock_now());
+    let figures = figures_before(state, call, cutoff).await?;
+    let mut accounts_with_breaks = Vec::new();
+    for account in Vec::from_iter(compliance.clearing_accounts()) {
+        let book = within(call, service.book(AccountId(account))).await?;
+        if book.has_breaks_until(last_day) {
+            accounts_with_breaks.push(Decimal(account));
+        }
+    }
+    let mut currencies_without_rate = BTreeSet::new();
+    if let Some(into) = &compliance.accounting_at(end.0).reporting_currency {
+        for ledger in gateway.ledgers(request).await?.into_inner() {
+            let needs_rate = figures.ledgers.contains_key(&ledger.ledger.0)
+                && ![into.as_str(), ""].contains(&ledger.currency.as_str());
+            let rate = compliance.rate_on(into, &ledger.currency, &last_day.to_string());
+            if needs_rate && rate.is_none_or(|it| it.day != last_day.to_string()) {
+                currencies_without_rate.insert(ledger.currency);
+            }
+        }
+    }
+    let previous = compliance
+        .periods()
+        .map(|(cutoff, _)| *cutoff)
+        .rfind(|it| *it < cutoff);
+    let dated = controls.proposals_dated_before(cutoff, calendar.offset_at(end), now);
+    let recovery = controls.recovery();
+    Ok(CloseChecklist {
+        from: Uint64(previous.unwrap_or(1)),
+        cutoff: Uint64(cutoff),
+        last_day: last_day.to_string(),
+        time_zone: time_zone::name_at(state, &calendar, end)?,
+        figures: figures
+            .ledgers
+            .iter()
+            .flat_map(|(ledger, totals)| code_figures(*ledger, totals))
+            .collect(),
+        unclassified_codes: unclassified_codes(compliance.chart_at(end.0), &figures),
+        has_chart: !compliance.chart_at(end.0).is_empty(),
+        dated_proposals: dated.map(|it| Uint64(it.id)).collect(),
+        accounts_with_breaks,
+        currencies_without_rate: Vec::from_iter(currencies_without_rate),
+        awaits_replay: recovery.is_replaying() || recovery.waiting().len() > 0,
+    })
+}

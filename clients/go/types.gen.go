@@ -657,6 +657,9 @@ type CreateRefund struct {
 
 // CreateReversal A refund of all that has not been refunded yet.
 type CreateReversal struct {
+	// AccountingDate The day on which the reversal counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked.
+	AccountingDate string `json:"accounting_date,omitempty,omitzero"`
+
 	// ID The id of the reversal, chosen by the client. A retry with the same id books nothing more.
 	ID Uint128 `json:"id"`
 
@@ -671,6 +674,9 @@ type CreateReversal struct {
 type CreateTransaction struct {
 	// AccountingDate The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`.
 	AccountingDate string `json:"accounting_date,omitempty,omitzero"`
+
+	// ClosingEntry Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`.
+	ClosingEntry bool `json:"closing_entry,omitempty,omitzero"`
 
 	// Code A user-defined transaction category; must not be 0.
 	Code uint16 `json:"code"`
@@ -1389,6 +1395,9 @@ type StoredTransaction struct {
 
 // StoredTransfer An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` and payments add `hold` and `refunds`.
 type StoredTransfer struct {
+	// AccountingDate The day that it states for the financial reports, such as 2026-11-30.
+	AccountingDate string `json:"accounting_date,omitempty,omitzero"`
+
 	// Amount The amount moved or held, in minor units.
 	Amount Uint128 `json:"amount"`
 

@@ -424,6 +424,8 @@ export interface components {
       inherited_metadata?: Metadata;
       /** @description True if what it inherits is missing, because another shard could not be reached. */
       incomplete?: boolean;
+      /** @description The day that it states for the financial reports, such as 2026-11-30. */
+      accounting_date?: string;
       /** @description True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states. */
       pooled?: boolean;
     };
@@ -673,6 +675,8 @@ export interface components {
       timeout?: number;
       /** @description The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`. */
       accounting_date?: string;
+      /** @description Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`. */
+      closing_entry?: boolean;
       /** @description For your own reference, such as an order. */
       user_data_128?: bigint;
       /** @description For your own reference, such as a time. */
@@ -881,6 +885,8 @@ export interface components {
       id: bigint;
       /** @description For a transfer: whether to also reverse all transfers that are linked with it. Default: false. */
       whole_transaction?: boolean;
+      /** @description The day on which the reversal counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked. */
+      accounting_date?: string;
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
     };

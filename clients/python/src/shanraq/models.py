@@ -614,6 +614,10 @@ class CreateTransaction(RequestModel):
     """
     The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`.
     """
+    closing_entry: bool | None = None
+    """
+    Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`.
+    """
     user_data_128: U128 | None = None
     """
     For your own reference, such as an order.
@@ -778,6 +782,10 @@ class CreateReversal(RequestModel):
     whole_transaction: bool | None = None
     """
     For a transfer: whether to also reverse all transfers that are linked with it. Default: false.
+    """
+    accounting_date: str | None = None
+    """
+    The day on which the reversal counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked.
     """
     metadata: dict[str, Any] | None = None
     """
@@ -1326,6 +1334,10 @@ class StoredTransfer(ResponseModel):
     incomplete: bool | None = None
     """
     True if what it inherits is missing, because another shard could not be reached.
+    """
+    accounting_date: str | None = None
+    """
+    The day that it states for the financial reports, such as 2026-11-30.
     """
     pooled: bool | None = None
     """

@@ -274,7 +274,9 @@ fn for_each_page(
             ("page", page.as_deref()),
             (
                 "presentation",
-                is_fiscal.then_some("fiscal").or(scope.presentation.as_deref()),
+                is_fiscal
+                    .then_some("fiscal")
+                    .or(ledger.is_none().then_some("cumulative")),
             ),
             ("prior", (is_fiscal && kind.is_statement()).then_some("true")),
         ]);

@@ -110,11 +110,6 @@ fn close_a_year_and_a_month(bank: &mut Bank) {
     book(bank, "2020-03-10", dollars, 1_000);
     let mut closing = entry(bank, "2020-03-31", [fees, retained], 3_000);
     closing["closing_entry"] = true.into();
-    let by_teller = refusal(&bank.teller.client, "POST", "/v1/transactions", &closing);
-    assert!(
-        by_teller.starts_with("403") && by_teller.contains("close_books"),
-        "{by_teller}"
-    );
     bank.post("/v1/transactions", &closing);
     book(bank, "2020-04-15", [cash, saver], 1_000);
     book(bank, "2020-04-15", [borrower, cash], 800);
@@ -209,6 +204,7 @@ fn a_replay_that_leaves_a_closed_period_short_says_so() {
     let bank = &mut Bank::start(1);
     let payment = bank.own_payment(5);
     bank.book(payment);
+    bank.mark();
     bank.close_period();
     bank.restore(0, "");
     bank.drop_from_list(payment.id);
@@ -252,6 +248,13 @@ fn an_open_month_keeps_its_dates_and_its_close_checks_codes_zones_and_proposals(
     );
 
     let own = [1, 2].map(|id| Account { id, ledger: 1 });
+    let mut marked = entry(bank, "2020-04-30", own, 1);
+    marked["closing_entry"] = true.into();
+    let by_teller = refusal(&bank.teller.client, "POST", "/v1/transactions", &marked);
+    assert!(
+        by_teller.starts_with("403") && by_teller.contains("close_books"),
+        "{by_teller}"
+    );
     let large = entry(bank, "2020-04-30", own, bank.model.approval_limit + 1);
     let waiting = bank.propose("POST", "/v1/transactions", &large);
     let proposed_close = bank.propose("POST", "/v1/periods", &json!({ "through": "2020-04" }));

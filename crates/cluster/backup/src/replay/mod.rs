@@ -318,7 +318,7 @@ impl Sender<'_> {
                 "the replay stays open. Remove the cause and run it again, or end it with --waive".to_owned(),
             )),
         }
-        if self.has_begun && !is_partial {
+        if !is_partial {
             match self.periods_that_differ() {
                 Ok(names) => {
                     for name in names {
@@ -328,6 +328,8 @@ impl Sender<'_> {
                         )));
                     }
                 }
+                // Ordinary requests may come from somebody who cannot read the periods.
+                Err(_) if !self.has_begun => {}
                 Err(error) => self.replay.notify(Notice::Warning(format!(
                     "closed periods were not compared with their seals: {error:#}"
                 ))),

@@ -85,7 +85,7 @@ pub const WRITE_OPERATIONS: [&str; 23] = [
 ];
 
 /// Operations that read ledger data.
-pub const READ_OPERATIONS: [&str; 42] = [
+pub const READ_OPERATIONS: [&str; 41] = [
     "GET /v1/reconciliations",
     "GET /v1/reconciliations/{id}",
     "GET /v1/reconciliations/{id}/balances",
@@ -94,7 +94,6 @@ pub const READ_OPERATIONS: [&str; 42] = [
     "GET /v1/accounting-settings",
     "GET /v1/exchange-rates",
     "GET /v1/periods",
-    "GET /v1/periods/{cutoff}",
     "GET /v1/payment-mapping",
     "GET /v1/payment-files",
     "GET /v1/payment-files/{id}",
@@ -133,10 +132,12 @@ pub const READ_OPERATIONS: [&str; 42] = [
 /// Operations outside the SLOs: statements, payment files, their approval, and audit searches and exports, whose
 /// duration depends on their size; checkpoints and proofs, which wait for witnesses; health checks and metrics;
 /// the endless feed; and unknown paths.
-const EXCLUDED_OPERATIONS: [&str; 33] = [
+const EXCLUDED_OPERATIONS: [&str; 35] = [
     "GET /v1/accounts/{id}/statement",
     "GET /v1/accounts/twins",
     "GET /v1/financial-reports/{kind}",
+    "GET /v1/periods/{cutoff}",
+    "GET /v1/close-checklist",
     "POST /v1/accounts/{id}/statement/receipt",
     "POST /v1/proposals/{id}/approval",
     "GET /v1/audit/records",

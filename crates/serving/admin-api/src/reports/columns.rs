@@ -64,7 +64,8 @@ impl<'a> Columns<'a> {
                 )
             })?;
             let mut ledgers = gateway.ledgers(request).await?.into_inner();
-            ledgers.retain(|it| it.ledger != PROBE_LEDGER && !it.currency.is_empty());
+            // A ledger without a description may get a currency later, so it is refused instead of left out.
+            ledgers.retain(|it| it.ledger != PROBE_LEDGER && (!it.currency.is_empty() || it.name.is_empty()));
             // The standard comes first, so that no later ledger can change a closed period's decimals.
             let standard = payments::iso_currency(&currency).map(|it| it.minor_units);
             let own = ledgers
@@ -218,6 +219,12 @@ impl<'a> Columns<'a> {
             column.is_restricted |= figures.is_restricted;
             if figures.totals[&span.to].is_empty() {
                 continue;
+            }
+            if self.is_translated(ledger) && ledger.currency.is_empty() {
+                return Err(ApiError::ComplianceRefused(format!(
+                    "ledger {} has entries but no description; see `shanraq ledger describe`",
+                    ledger.ledger.0
+                )));
             }
             if self.is_translated(ledger) {
                 let day = self.calendar.day_at(span.to).to_string();

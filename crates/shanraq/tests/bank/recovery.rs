@@ -161,7 +161,7 @@ fn a_restore_names_what_it_undoes_and_keeps_two_approvers() {
     let report = bank.restore(1, "--leave-out legal-hold:hold0").stderr;
     for part in [
         "undone: unfreezing account",
-        "undone: close a period",
+        "kept: period:",
         "undone: adding the user till",
         "kept: user:approver2",
         "latest approvers",

@@ -3,6 +3,7 @@
 //! Planning decides everything and changes nothing. Applying a record repeats no decision, so a replay gives
 //! the same book even after the matching rules have changed. A transfer is in at most one match or break.
 
+mod corrected_notices;
 mod corrections;
 mod counterparty;
 mod footprint;
@@ -123,6 +124,9 @@ impl Book {
             self.undo(*id);
         }
         self.contents.extend(import.notifications.iter().cloned());
+        for digest in &import.withdrawn_notices {
+            self.notices.remove(digest);
+        }
         self.notices.extend(import.notices.clone());
         if let Some(day) = import.notices_kept_from {
             self.notices.retain(|_, notice| notice.entry.date >= day);

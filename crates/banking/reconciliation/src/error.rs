@@ -88,9 +88,9 @@ pub enum ReconcileError {
         /// The statement's id.
         id: String,
     },
-    /// A notification changes what an earlier one reported.
+    /// A notification contradicts one that the bank created later.
     #[error(
-        "RCN-0017: notification {id:?} changes an entry of an earlier notification, which cannot be corrected; compare the two, and match or unmatch the payment by hand"
+        "RCN-0017: notification {id:?} contradicts one that the bank created later, so it is outdated; import only the later one"
     )]
     ConflictingNotification {
         /// The notification's id.
@@ -164,7 +164,7 @@ pub enum ReconcileError {
     InvalidOpening(String),
     /// Nodes of an earlier release could not read the change.
     #[error(
-        "RCN-0015: very large imports, corrected statements, notifications, manual groups, undoing a match and explaining an opening difference need rules version 9; activate it first"
+        "RCN-0015: very large imports, corrected statements, notifications, manual groups, undoing a match and explaining an opening difference need rules version 9, and corrected notifications version 10; activate it first"
     )]
     RulesTooOld,
     /// An import would leave more open breaks than a book may have.

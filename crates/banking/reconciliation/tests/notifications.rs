@@ -47,20 +47,65 @@ fn a_notification_contradicts_a_match_in_either_order() {
 }
 
 #[test]
-fn a_corrected_notification_is_refused() {
-    let original = debit("E1", "Al Roe");
-    let book = book_of(&[&notification(&original), &camt("-10", &camt_entry("-10", ""))]);
-    for (id, entries, code) in [
-        ("S1", debit("E1", "Zed Thief"), Some("RCN-0017")),
-        ("S1", debit("E2", "Al Roe"), Some("RCN-0017")),
-        ("S2", debit("E1", "Zed Thief"), Some("RCN-0017")),
-        ("S2", debit("E2", "Bo Poe"), None),
-        ("S1", original + &debit("E2", "Bo Poe"), None),
+fn a_corrected_notification_replaces_the_original_whenever_the_statement_arrives() {
+    let statement = camt("-10", &camt_entry("-10", ""));
+    let right = || debit("E1", "Al Roe");
+    for (original, id, corrected, breaks) in [
+        (right(), "S1", debit("E1", "Zed Thief"), 2),
+        (right(), "S1", debit("E2", "Al Roe"), 2),
+        (right(), "S2", debit("E1", "Zed Thief"), 2),
+        (debit("E1", "Zed Thief"), "S1", right(), 0),
+        (debit("E1", "Zed Thief"), "S2", right(), 0),
+        (debit("E2", "Bo Poe"), "S1", right(), 0),
+        (right(), "S2", debit("E2", "Bo Poe"), 0),
+        (right(), "S1", right() + &debit("E2", "Bo Poe"), 0),
     ] {
-        let file = read(&notification(&entries).replace("S1", id));
-        let plan = book.plan_import(&file, &[], &Options::default(), NOW_NS, 1);
-        assert_eq!(plan.err().map(|it| it.code()), code, "{id} {entries}");
+        let (original, corrected) = (
+            notification(&original),
+            notification(&corrected).replace("S1", id),
+        );
+        for position in 0..3 {
+            let mut files = vec![&original, &corrected];
+            files.insert(position, &statement);
+            assert_eq!(kinds(&book_of(&files)).len(), breaks, "{files:?}");
+        }
     }
+}
+
+#[test]
+fn a_correction_keeps_what_the_statement_says_and_joins_a_lump_sum_again() {
+    let corrected = notification(&debit("E1", "Al Roe"));
+    for (sum, stated, original, breaks) in [
+        ("-10", debit("E1", "Zed Thief"), debit("E1", "Bo Poe"), 2),
+        (
+            "-20",
+            camt_entry("-20", ""),
+            debit("E1", "Al Roe") + &debit("E2", "Bo Poe"),
+            2,
+        ),
+    ] {
+        let book = book_of(&[&notification(&original), &camt(sum, &stated), &corrected]);
+        assert_eq!(kinds(&book).len(), breaks, "{stated}");
+    }
+    let [wrong, right] = ["E3", "E1"].map(|it| notification(&(debit(it, "Al Roe") + &debit("E2", "Bo Poe"))));
+    let book = book_of(&[&wrong, &camt("-20", &camt_entry("-20", "")), &right]);
+    assert_eq!(
+        Vec::from_iter(book.breaks(NOW_NS).into_iter().map(|it| it.reference)),
+        [Some("E2".to_owned())]
+    );
+}
+
+#[test]
+fn a_notification_that_is_older_than_its_correction_is_refused() {
+    let version = |payee, second| {
+        let mut file = read(&notification(&debit("E1", payee)));
+        file[0].created = jiff::Timestamp::from_second(second).ok();
+        file
+    };
+    let mut book = Book::default();
+    add(&mut book, &version("Al Roe", 2), &[]);
+    let plan = book.plan_import(&version("Zed Thief", 1), &[], &Options::default(), NOW_NS, 1);
+    assert_eq!(plan.err().map(|it| it.code()), Some("RCN-0017"));
 }
 
 #[test]

@@ -236,7 +236,12 @@ impl Service {
     /// # Errors
     /// [`ReconcileError::RulesTooOld`].
     pub fn check_record_version(&self, record: &Record) -> Result<(), ComplianceError> {
-        match record.is_version_1() || self.node.rules_version() >= RECORD_VERSION_2_SINCE {
+        let rules = self.node.rules_version();
+        let is_readable = match record.corrects_notification() {
+            true => rules >= controls::compliance::ACCOUNTING_SINCE,
+            false => record.is_version_1() || rules >= RECORD_VERSION_2_SINCE,
+        };
+        match is_readable {
             true => Ok(()),
             false => Err(ReconcileError::RulesTooOld.into()),
         }

@@ -50,6 +50,9 @@ fn item_bytes(item: &Item) -> usize {
         + item.references.heap_bytes()
         + item.members.heap_bytes()
         + item.description.len()
+        + item.stated.as_deref().map_or(0, |it| {
+            size_of_val(it) + it.description.len() + it.outline.references.heap_bytes()
+        })
         + item.counterparty.heap_bytes()
         + item.notified_party.as_ref().map_or(0, |it| it.heap_bytes())
         + item.bank_reference.as_deref().map_or(0, str::len)

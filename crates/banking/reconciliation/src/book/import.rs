@@ -1,16 +1,15 @@
 //! Plans an import: admits the new statements, matches them together with the open breaks, and finds gaps.
 
-use super::intake::{self, Admitted, shorten, transfer_item};
-use super::late_notices::{self, Notified, RestoredMatch};
+mod notifications;
+
+use super::intake::{self, Admitted, transfer_item};
+use super::late_notices::{self, Notified};
 use super::matching::{self, Outcome};
-use super::notices::NoticeIndex;
 use super::record::{
-    Change, Finding, ImportChange, Item, Match, MatchAmounts, MinorBalance, Notice, Rule, Source,
-    StatementHeader, Terms, TransferId,
+    Change, Finding, ImportChange, Item, Match, MatchAmounts, MinorBalance, Rule, Source, StatementHeader,
+    Terms, TransferId,
 };
-use super::{
-    Book, BreakKind, EPOCH, Import, LedgerEntry, Options, Origin, Report, add_days, notices, utc_date,
-};
+use super::{Book, BreakKind, EPOCH, Import, LedgerEntry, Options, Origin, Report, add_days, utc_date};
 use crate::amount::format_signed;
 use crate::{Entry, ReconcileError, Statement, memory};
 use budget::{Refusal, checkpoint};
@@ -128,7 +127,7 @@ fn count_changes(change: &ImportChange, report: &mut Report) {
         }
     }
     report.statements_imported = change.statements.len();
-    report.statements_superseded = change.superseded.len();
+    report.statements_superseded += change.superseded.len();
     report.notifications_imported = change.notifications.len();
     report.breaks_opened = change.opened.len();
     report.breaks_cleared = change.cleared.len();
@@ -324,24 +323,12 @@ impl ImportDraft {
             if statement.is_notification {
                 self.change.notifications.push(key);
                 let entries = admitted.notices()?;
-                if notices.is_corrected_by(&entries)? {
-                    return Err(ReconcileError::ConflictingNotification {
-                        id: shorten(&statement.id),
-                    });
-                }
-                for (digest, notice) in entries {
-                    checkpoint()?;
-                    // Within a file, an entry belongs to the last notification that lists it.
-                    if let Some(earlier) = self.change.notices.get(&digest)
-                        && self.book.notices.get(&digest) != Some(earlier)
-                    {
-                        notices.listed_with(earlier).remove(&digest);
-                    }
-                    if selected.last() != Some(&position) {
-                        notices.insert(&digest, &notice)?;
-                    }
-                    self.change.notices.insert(digest, notice);
-                }
+                self.admit_notices(
+                    statement,
+                    entries,
+                    &mut notices,
+                    selected.last() == Some(&position),
+                )?;
                 continue;
             }
             memory::push(
@@ -352,26 +339,6 @@ impl ImportDraft {
         }
         self.change.superseded = self.book.superseded_by(&self.change.statements, &file_order)?;
         Ok(new)
-    }
-
-    /// Indexes the book's notices of the days that the file's notifications cover.
-    fn index_notices(&self, statements: &[Statement], today: Date) -> Result<NoticeIndex, Refusal> {
-        let mut days = BTreeSet::new();
-        for notification in statements.iter().filter(|it| it.is_notification) {
-            let last_day = notification.period().map_or(today, |(_, last)| last);
-            days.extend(
-                notification
-                    .booked_entries()
-                    .map(|it| it.date().unwrap_or(last_day)),
-            );
-        }
-        let mut index = NoticeIndex::default();
-        for (digest, notice) in &self.book.notices {
-            if days.contains(&notice.entry.date) {
-                index.insert(digest, notice)?;
-            }
-        }
-        Ok(index)
     }
 
     /// Converts the new statements that are in force, and frees each entry as it goes.
@@ -488,71 +455,6 @@ impl ImportDraft {
             memory::extend(&mut candidates, freed.map(Candidate::new))?;
         }
         Ok(candidates)
-    }
-
-    /// The matches that the new notices may describe.
-    fn matches_to_check(&self, ledger: &[Arc<Item>]) -> Result<Vec<RestoredMatch>, Refusal> {
-        let mut matches = Vec::new();
-        if self.change.notices.is_empty() {
-            return Ok(matches);
-        }
-        let undone: BTreeSet<u64> = self.change.undone.iter().copied().collect();
-        for found in self.notified.matches(&self.book) {
-            let (id, settlement) = found?;
-            if !undone.contains(&id) {
-                memory::push(&mut matches, RestoredMatch::new(id, &settlement, ledger)?)?;
-            }
-        }
-        Ok(matches)
-    }
-
-    /// Replaces statement entries with the payments that a notification lists for them, and undoes the matches that these contradict.
-    fn apply_notices(
-        &mut self,
-        candidates: &mut Vec<Candidate>,
-        ledger: &[Arc<Item>],
-    ) -> Result<(), Refusal> {
-        let known = &self.book.notices;
-        self.change
-            .notices
-            .retain(|digest, _| !known.contains_key(digest));
-        if known.is_empty() && self.change.notices.is_empty() {
-            return Ok(());
-        }
-        let first_day = self.change.statements.iter().map(|header| header.first_day).min();
-        self.change.notices_kept_from = first_day.map(|day| add_days(day, -LATE_BOOKING_DAYS));
-        let all: Vec<&Notice> = known
-            .values()
-            .chain(self.change.notices.values())
-            .map(Arc::as_ref)
-            .collect();
-        let matches = self.matches_to_check(ledger)?;
-        let matched = matches.iter().flat_map(|it| &it.entries);
-        let items: Vec<&Item> = candidates.iter().map(|it| &*it.item).chain(matched).collect();
-        let mut described = notices::describe(&all, &items, |item, notice| {
-            notice >= known.len() || candidates.get(item).is_some_and(|it| it.break_id.is_none())
-        })?;
-        let mut position = candidates.len();
-        for (index, candidate) in std::mem::take(candidates).into_iter().enumerate() {
-            match described.remove(&index) {
-                Some(payments) => {
-                    self.change.cleared.extend(candidate.break_id);
-                    memory::extend(candidates, payments.into_iter().map(Candidate::new))?;
-                }
-                None => memory::push(candidates, candidate)?,
-            }
-        }
-        for restored in matches {
-            checkpoint()?;
-            let (id, end) = (restored.id, position + restored.entries.len());
-            let notified = (position..end).map(|index| described.remove(&index)).collect();
-            position = end;
-            if let Some(freed) = restored.check(notified, self.terms.side_of(-1))? {
-                self.change.undone.push(id);
-                memory::extend(candidates, freed.into_iter().map(Candidate::new))?;
-            }
-        }
-        Ok(())
     }
 
     /// Matches the candidates, and turns the leftovers into breaks.

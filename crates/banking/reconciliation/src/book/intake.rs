@@ -355,6 +355,7 @@ impl Admitted<'_> {
                 entry,
                 payments: payments.into(),
                 notification: notification.clone(),
+                created: self.statement.created,
             };
             memory::push(&mut notices, (format!("{digest}{occurrence}"), Arc::new(notice)))?;
         }

@@ -3,7 +3,7 @@
 use super::intake::shorten;
 use super::matching::{self, Outcome};
 use super::notices::lacks_details;
-use super::record::{Item, Leg, Outline};
+use super::record::{Item, Leg, Outline, Stated};
 use super::settlements::Settlement;
 use super::{Book, Origin, Side};
 use crate::{Statement, memory};
@@ -19,13 +19,38 @@ pub(super) fn outline(entry: &Item, transfers: &[&Item]) -> Option<Outline> {
             .first()
             .is_some_and(|it| it.references.iter().any(|own| own == text))
     };
-    (lacks_details(entry) || !entry.references.iter().any(is_shared)).then(|| Outline {
-        references: entry.references.clone(),
-        is_reference_weak: entry.is_reference_weak,
-        members: entry.members.clone(),
-        bank_reference: entry.bank_reference.clone(),
-        has_counterparty: !entry.counterparty.is_unknown() || entry.had_counterparty,
+    let is_needed = lacks_details(entry) || entry.stated.is_some() || !entry.references.iter().any(is_shared);
+    is_needed.then(|| Outline {
+        stated: entry.stated.clone().map(|it| {
+            Box::new(Stated {
+                description: Box::default(),
+                ..*it
+            })
+        }),
+        ..Outline::of(entry)
     })
+}
+
+impl Outline {
+    pub(super) fn of(entry: &Item) -> Self {
+        Self {
+            references: entry.references.clone(),
+            is_reference_weak: entry.is_reference_weak,
+            members: entry.members.clone(),
+            bank_reference: entry.bank_reference.clone(),
+            has_counterparty: !entry.counterparty.is_unknown() || entry.had_counterparty,
+            stated: None,
+        }
+    }
+
+    pub(super) fn apply_to(&self, entry: &mut Item) {
+        entry.references.clone_from(&self.references);
+        entry.is_reference_weak = self.is_reference_weak;
+        entry.members.clone_from(&self.members);
+        entry.bank_reference.clone_from(&self.bank_reference);
+        entry.had_counterparty = self.has_counterparty;
+        entry.stated.clone_from(&self.stated);
+    }
 }
 
 /// The booking days and the bank references in a file's notifications.
@@ -69,7 +94,7 @@ impl Notified {
 pub(super) struct RestoredMatch {
     pub(super) id: u64,
     pub(super) entries: Vec<Item>,
-    transfers: Vec<Arc<Item>>,
+    pub(super) transfers: Vec<Arc<Item>>,
 }
 
 impl RestoredMatch {
@@ -91,11 +116,7 @@ impl RestoredMatch {
             checkpoint()?;
             *entry = Item::new(entry.source, entry.side, entry.amount, entry.date);
             if let Some(outline) = &settlement.outline {
-                entry.references.clone_from(&outline.references);
-                entry.is_reference_weak = outline.is_reference_weak;
-                entry.members.clone_from(&outline.members);
-                entry.bank_reference.clone_from(&outline.bank_reference);
-                entry.had_counterparty = outline.has_counterparty;
+                outline.apply_to(entry);
             } else if let Some(transfer) = transfers.first() {
                 entry.references.clone_from(&transfer.references);
             }

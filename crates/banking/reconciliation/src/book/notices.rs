@@ -4,7 +4,7 @@
 //! count twice, whichever arrives first.
 
 use super::intake::shorten;
-use super::record::{Digest, Item, Notice, net};
+use super::record::{Digest, Item, Notice, Stated, net};
 use super::{Counterparty, Origin, Side};
 use crate::memory;
 use crate::references::comparison_key;
@@ -95,10 +95,10 @@ impl NoticeIndex {
             .or_default()
     }
 
-    /// Whether a notification changes or drops an entry that has its id and one of its days, or redirects any notified payment.
-    pub(super) fn is_corrected_by(&self, new: &[(Digest, Arc<Notice>)]) -> Result<bool, Refusal> {
+    /// The notices that a notification corrects: those with its id and one of its days that it changes or drops, and those whose payment it redirects.
+    pub(super) fn corrected_by(&self, new: &[(Digest, Arc<Notice>)]) -> Result<BTreeSet<Digest>, Refusal> {
         let digests: BTreeSet<&Digest> = new.iter().map(|(digest, _)| digest).collect();
-        let is_dropped = |digest: &Digest| !digests.contains(digest);
+        let is_dropped = |digest: &&Digest| !digests.contains(*digest);
         let days: BTreeMap<Date, &Digest> = new
             .iter()
             .map(|(_, it)| (it.entry.date, &it.notification))
@@ -106,9 +106,7 @@ impl NoticeIndex {
         let listed = days
             .into_iter()
             .filter_map(|(day, identity)| self.by_notification.get(&(identity.clone(), day)));
-        if listed.flatten().any(is_dropped) {
-            return Ok(true);
-        }
+        let mut corrected = BTreeSet::from_iter(listed.flatten().filter(is_dropped).cloned());
         let mut payments: BTreeMap<PaymentKey, &Item> = BTreeMap::new();
         for payment in new.iter().flat_map(|(_, it)| &it.payments) {
             checkpoint()?;
@@ -128,15 +126,13 @@ impl NoticeIndex {
                 };
                 for (old, digests) in self.by_payment.range(&first..).take_while(|(old, _)| agrees(old)) {
                     checkpoint()?;
-                    if old.party.is_same(&payment.counterparty) == Some(false)
-                        && digests.iter().any(is_dropped)
-                    {
-                        return Ok(true);
+                    if old.party.is_same(&payment.counterparty) == Some(false) {
+                        corrected.extend(digests.iter().filter(is_dropped).cloned());
                     }
                 }
             }
         }
-        Ok(false)
+        Ok(corrected)
     }
 }
 
@@ -305,6 +301,10 @@ fn payments_of<'a>(notices: impl Iterator<Item = &'a Notice>, entry: &Item) -> R
     let mut payments: Vec<Item> = memory::collect(notices.flat_map(|it| &it.payments).cloned())?;
     for payment in &mut payments {
         (payment.source, payment.date, payment.is_manual) = (entry.source, entry.date, entry.is_manual);
+        payment.stated = Some(Box::new(Stated {
+            is_split: true,
+            ..*Stated::of(entry)
+        }));
     }
     if let [only] = &mut payments[..] {
         *only = combine(entry, only);
@@ -315,6 +315,7 @@ fn payments_of<'a>(notices: impl Iterator<Item = &'a Notice>, entry: &Item) -> R
 /// A statement's entry with what a notification adds about the same payment.
 fn combine(entry: &Item, notified: &Item) -> Item {
     let mut item = entry.clone();
+    item.stated = Some(Stated::of(entry));
     if lacks_details(entry) && !(notified.references.is_empty() && notified.members.is_empty()) {
         item.references.clone_from(&notified.references);
         item.members.clone_from(&notified.members);

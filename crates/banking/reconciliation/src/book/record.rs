@@ -72,6 +72,12 @@ impl Record {
         self.version == Version::V1
     }
 
+    /// Whether it withdraws notified entries, which a reader from before rules version 10 would keep.
+    #[must_use]
+    pub fn corrects_notification(&self) -> bool {
+        matches!(&self.change, Change::Import(import) if !import.withdrawn_notices.is_empty())
+    }
+
     /// The matched transfers whose amounts and days an earlier release did not store. The proof needs them, so pass them to
     /// [`Record::add_amounts`] before the record is applied.
     #[must_use]
@@ -199,6 +205,9 @@ pub(super) struct ImportChange {
     /// Their entries, each under its own digest.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) notices: BTreeMap<Digest, Arc<Notice>>,
+    /// The notices that a corrected notification replaces.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) withdrawn_notices: BTreeSet<Digest>,
     /// The notices of earlier days are forgotten.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) notices_kept_from: Option<Date>,
@@ -326,6 +335,18 @@ pub(super) struct Outline {
     pub(super) bank_reference: Option<Box<str>>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_counterparty: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) stated: Option<Box<Stated>>,
+}
+
+/// What a statement said about an entry before a notification described it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Stated {
+    pub(super) outline: Outline,
+    /// Whether several payments have replaced the entry.
+    pub(super) is_split: bool,
+    /// A match keeps none.
+    pub(super) description: Box<str>,
 }
 
 /// An item without its text.
@@ -354,6 +375,9 @@ pub(super) struct Notice {
     pub(super) payments: Box<[Item]>,
     /// The identity of the notification that first listed it.
     pub(super) notification: Digest,
+    /// When the bank created that notification.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) created: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -430,6 +454,8 @@ pub(super) struct Item {
     /// The party that a notification names for a statement's entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) notified_party: Option<Box<Counterparty>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) stated: Option<Box<Stated>>,
     /// Whether the statement named a party that the entry's match did not keep.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) had_counterparty: bool,
@@ -460,6 +486,7 @@ impl Item {
             description: Box::default(),
             counterparty: Counterparty::default(),
             notified_party: None,
+            stated: None,
             had_counterparty: false,
             bank_reference: None,
             is_manual: false,

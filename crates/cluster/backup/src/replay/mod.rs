@@ -330,9 +330,12 @@ impl Sender<'_> {
                 }
                 // Ordinary requests may come from somebody who cannot read the periods.
                 Err(_) if !self.has_begun => {}
-                Err(error) => self.replay.notify(Notice::Warning(format!(
-                    "closed periods were not compared with their seals: {error:#}"
-                ))),
+                Err(error) => {
+                    self.replay.report.differences += 1;
+                    self.replay.notify(Notice::Mismatch(format!(
+   "closed periods were not compared with their seals ({error:#}); check them with `shanraq ledger period show`"
+ )));
+                }
             }
         }
         Ok(self.replay.report)

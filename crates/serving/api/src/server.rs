@@ -209,6 +209,7 @@ async fn run(
         statement_workers: Workers::default(),
         reconciliation_worker: Workers::new(1),
         plan_workers: Workers::default(),
+        backtest_workers: Workers::default(),
         list_workers: Workers::default(),
         observer: Arc::new(RequestObserver::new(tracer.clone())),
         stopping,

@@ -140,6 +140,7 @@ async fn backtest(state: ApiState, call: Call, mut input: Input<RunBacktest>) ->
         invalid_field(error.parameter, error.text)
     })?;
     let rules = resolve(&state, &call, rules)?;
+    let _worker = state.backtest_workers.acquire(call.deadline).await?;
     let report = within(&call, service.backtest(&rules, period.from, period.to)).await?;
     large_response(|| Ok(report)).await
 }

@@ -228,10 +228,11 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     let is_dry_run = params::flag("dry_run", dry_run.as_deref())?;
     let file = input.read_file(&state, &call).await?;
     let can_extend = state.gateway.can_store_extended_lists();
-    let read = state.list_workers.run(call.deadline, move || {
-        read_upload(&file, name.as_deref(), can_extend)
-    });
-    let mut list = read.await?;
+    // The worker is kept while the index is built, or further lists would take the memory that this one needs.
+    let worker = state.list_workers.acquire(call.deadline).await?;
+    let read = node::run_job(move || Ok((read_upload(&file, name.as_deref(), can_extend), worker)));
+    let (list, worker) = read.await.map_err(|_| ApiError::ResponseLost)?;
+    let mut list = list?;
     reserve_index(&state, &call, &list).await?;
     if !is_dry_run {
         budget::begin_changes()?;
@@ -268,6 +269,7 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
             Vec::new()
         }
     };
+    drop(worker);
     let proposal = match list.summary.retained {
         Some(_) => {
             state

@@ -51,6 +51,7 @@ pub struct ApiServices {
     /// Each kind of job has workers of its own, so that none can block another.
     pub import_workers: Workers,
     pub plan_workers: Workers,
+    pub backtest_workers: Workers,
     pub list_workers: Workers,
     pub statement_workers: Workers,
     /// An import of statements may need gigabytes, so one runs at a time.

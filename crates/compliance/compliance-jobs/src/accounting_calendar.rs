@@ -84,7 +84,15 @@ impl AccountingCalendar {
     /// The day that contains a time.
     #[must_use]
     pub fn day_at(&self, time: TimestampNs) -> Date {
-        self.zone_at(time).to_datetime(timestamp(time.0)).date()
+        let day = self.zone_at(time).to_datetime(timestamp(time.0)).date();
+        // After a move westward, the hours that follow a cut-off would otherwise belong to a closed day.
+        let nearby = self
+            .compliance()
+            .periods_from(time.0.saturating_sub(ZONE_SPREAD_NS));
+        let ended = nearby.take_while(|(cutoff, _)| **cutoff <= time.0);
+        ended
+            .map(|(cutoff, it)| self.zone_of(it).to_datetime(timestamp(*cutoff)).date())
+            .fold(day, Date::max)
     }
 
     /// The time that `time_in` gives for the zone of the first period that it does not overshoot. Later periods cannot affect the result.

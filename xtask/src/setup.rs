@@ -18,6 +18,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("default-jdk-headless", "javac"),
     ("e2fsprogs", "/usr/sbin/mkfs.ext4"),
     ("git", "git"),
+    ("hledger", "hledger"),
     ("iproute2", "/usr/sbin/ip"),
     ("lego", "lego"),
     ("libfaketime", "/usr/share/doc/libfaketime/copyright"),

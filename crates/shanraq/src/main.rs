@@ -174,7 +174,7 @@ fn main() -> ExitCode {
         Command::Import(args) => commands::import::run(&args),
         Command::PaymentFile(args) => commands::payment_file::run(&args),
         Command::Statement(args) => commands::statement::run(&args).map(|()| true),
-        Command::Report(args) => commands::report::run(&args).map(|()| true),
+        Command::Report(args) => commands::report::run(&args),
         Command::TrialBalance(args) => commands::trial_balance::run(&args),
         Command::Export(args) => commands::export::run(&args).map(|()| true),
         Command::Logs(args) => commands::logs::run(&args),

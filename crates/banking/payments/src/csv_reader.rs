@@ -11,9 +11,9 @@ mod totals;
 
 use cells::parse_decimal;
 use cells::without_currency;
-pub(crate) use cells::{parse_signed_amount, strip_text_quoting};
+pub(crate) use cells::{parse_date, parse_signed_amount, strip_text_quoting};
 pub(crate) use skipped_rows::SkippedRows;
-pub(crate) use table::Table;
+pub(crate) use table::{CsvRow, Table, csv_error};
 
 use crate::identifiers::{self, normalize_char};
 use crate::mapping::{CsvOptions, Mapping};
@@ -25,7 +25,6 @@ use crate::text::{TextEncoding, TextReader};
 use crate::verified_file::VerifiedFile;
 use crate::walk::{self, PaymentFile, VisitedPayment, Visitor, WalkEvent};
 use crate::{AccountRef, PaymentsError};
-use table::CsvRow;
 
 /// The supported columns. Columns that start with `x_` are ignored; any other column is an error.
 pub const CSV_COLUMNS: &[&str] = &[

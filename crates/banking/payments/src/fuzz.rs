@@ -9,10 +9,13 @@ pub fn fuzz_pain001(bytes: &[u8]) {
     }
 }
 
-/// Parses the bytes as CSV under two sets of CSV options and plans the payments, discarding the result.
+/// Parses the bytes as CSV under two sets of CSV options and plans the payments. It also reads them as the rows of a journal and of a chart.
 pub fn fuzz_csv(bytes: &[u8]) {
     const ALTERNATIVE_OPTIONS: &str = "[csv]\nencoding = 'windows-1251'\ndecimal_comma = true\nthousands_separator = '.'\n\
                           date_order = 'dmy'\ncolumns.amount = ['Betrag']\n";
+    let text = String::from_utf8_lossy(bytes);
+    let _ = crate::accounting_files::read_journal(&format!("entry,date,account,debit,credit\n{text}"));
+    let _ = crate::accounting_files::read_chart(&format!("code,name,type,opposite_code\n{text}"));
     let alternative = Mapping::parse(&format!("{}\n{ALTERNATIVE_OPTIONS}", demo::MAPPING_TOML), "demo");
     for mapping in [demo_mapping(), alternative].into_iter().flatten() {
         if let Ok(file) = crate::read_csv(bytes, &mapping, &mut |_| ()) {

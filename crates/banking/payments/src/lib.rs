@@ -7,6 +7,7 @@
 //! [`StatementPort`], and takes the time as an argument. See `docs/how-to/import-payments.md`.
 
 pub mod account_names;
+pub mod accounting_files;
 mod accounts;
 mod booking;
 mod branches;
@@ -83,7 +84,9 @@ pub use iso4217::{IsoCurrency, iso_currency};
 pub use mapping::{BankMatch, Currency, DuplicatePolicy, MappedAccount, Mapping, UnmappedReason};
 pub use model::*;
 pub use money::{AmountError, Decimal, format_minor, parse_amount};
-pub use opening::{InitialLabel, OpeningReport, import_opening_balances};
+pub use opening::{
+    InitialLabel, OpeningDate, OpeningReport, import_dated_opening_balances, import_opening_balances,
+};
 pub use pain001::read_pain001;
 pub use pain002::{BatchOutcome, GroupOutcome, StatusReportHeader, StatusReportWriter, write_status_report};
 pub use port::*;

@@ -84,6 +84,30 @@ pub fn import_opening_balances(
     progress: &mut dyn FnMut(Progress),
     notes: &mut Vec<String>,
 ) -> Result<Vec<OpeningReport>, PaymentsError> {
+    import_dated_opening_balances(bytes, mapping, None, port, progress, notes)
+}
+
+/// An accounting date, as transfers store it.
+#[derive(Clone, Copy, Debug)]
+pub struct OpeningDate {
+    pub user_data_64: u64,
+    pub user_data_32: u32,
+    /// Whether its period is closed, so that no new balance can have it.
+    pub is_closed: bool,
+}
+
+/// Like [`import_opening_balances`], with an accounting date. A balance that has another date is rejected.
+///
+/// # Errors
+/// Like [`import_opening_balances`].
+pub fn import_dated_opening_balances(
+    bytes: &[u8],
+    mapping: &Mapping,
+    date: Option<OpeningDate>,
+    port: &mut dyn LedgerPort,
+    progress: &mut dyn FnMut(Progress),
+    notes: &mut Vec<String>,
+) -> Result<Vec<OpeningReport>, PaymentsError> {
     let mapping = &mapping.with_directory(read_directory(bytes, mapping, port)?);
     let mut table = open_table(bytes, mapping)?;
     let mut reports = Vec::new();
@@ -144,7 +168,7 @@ pub fn import_opening_balances(
     // This takes no lock. It notifies the node that the following lookups belong to an import.
     port.lock(&[])
         .or_else(|error| if error.is_denied { Ok(()) } else { Err(error) })?;
-    book_openings(mapping, planned, &mut reports, port, progress)?;
+    book_openings(mapping, planned, date, &mut reports, port, progress)?;
     Ok(reports)
 }
 
@@ -266,6 +290,7 @@ fn map_account(mapping: &Mapping, name: &str, currency: &Currency) -> Result<Map
 fn book_openings(
     mapping: &Mapping,
     planned: Vec<PlannedOpening>,
+    date: Option<OpeningDate>,
     reports: &mut [OpeningReport],
     port: &mut dyn LedgerPort,
     progress: &mut dyn FnMut(Progress),
@@ -287,13 +312,24 @@ fn book_openings(
     let stored = look_up_transfers(port, planned.iter().map(|plan| plan.new_transfer.transfer.id))?;
     let total = planned.len() as u64;
     let mut to_send = Vec::new();
-    for plan in planned {
+    for mut plan in planned {
+        if let Some(date) = date {
+            let transfer = &mut plan.new_transfer.transfer;
+            (transfer.user_data_64, transfer.user_data_32) = (date.user_data_64, date.user_data_32);
+        }
         let report = &mut reports[plan.report_index];
         let unusable_reason = accounts
             .unusable_reason(&plan.account)
             .or_else(|| accounts.unusable_reason(&plan.equity_account));
         match (unusable_reason, stored.get(&plan.new_transfer.transfer.id)) {
             (Some(text), _) => report.refuse(Reason::Narrative, text.to_owned()),
+            (None, Some(booked))
+                if date.is_some_and(|it| it.user_data_32 != booked.transfer.user_data_32) =>
+            {
+                let text =
+                    "the account already has an opening balance with another date, which cannot be changed";
+                report.refuse(Reason::Duplicate, text.to_owned());
+            }
             (None, Some(booked))
                 if has_same_accounts_and_amount(&booked.transfer, &plan.new_transfer.transfer) =>
             {
@@ -307,6 +343,12 @@ fn book_openings(
             // A zero balance only opens the account, which has already been done.
             (None, None) if plan.new_transfer.transfer.amount == Amount(0) => {
                 report.outcome = Outcome::Settled
+            }
+            (None, None) if date.is_some_and(|it| it.is_closed) => {
+                report.refuse(
+                    Reason::Narrative,
+                    "the opening date is in a closed period".to_owned(),
+                );
             }
             // A rejection by the ledger could never be corrected, so transfers that it would reject are not
             // sent.

@@ -1,5 +1,6 @@
 //! The integration tests of `payments`, in one binary so that they are linked once.
 
+mod accounting_files;
 mod corrections;
 mod csv;
 mod demo;

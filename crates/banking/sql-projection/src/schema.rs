@@ -19,7 +19,7 @@ const MIGRATIONS: [&str; 3] = [
 /// An advisory lock that serializes migrations, which would otherwise both see the same version.
 const MIGRATION_LOCK: i64 = 7_236_284_021_843_208;
 
-/// Migrates a database to [`SCHEMA_VERSION`] in one transaction, and adds the retention tables. Returns
+/// Migrates a database to [`SCHEMA_VERSION`] in one transaction, and adds the parts without a version. Returns
 /// the previous version. The user must be allowed to create roles and schemas. `partition_s` applies only to
 /// a new schema.
 ///
@@ -54,6 +54,7 @@ pub fn migrate(options: &ConnectOptions, partition_s: Option<NonZeroU64>) -> Res
     if !crate::retention::is_installed(&session)? {
         session.execute_batch(action, include_str!("schema/retention.sql"))?;
     }
+    session.execute_batch(action, include_str!("schema/accounting_date.sql"))?;
     session.execute_batch(action, "commit")?;
     Ok(current_version)
 }

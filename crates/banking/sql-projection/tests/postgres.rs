@@ -218,3 +218,27 @@ fn wal_is_in_flight_until_a_standby_has_flushed_it() {
     }
     fixture.servers.standbys[1].thaw();
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_accounting_date_is_the_stated_day_in_any_zone() {
+    let fixture = Fixture::start();
+    let date = |marker: &[u8; 8], flags: u32, booked_in: &str, bank_zone: &str| {
+        fixture.sql(&format!(
+            "select ledger.accounting_date(jsonb_populate_record(null::ledger.transfers, jsonb_build_object('user_data_64', {}, 'flags', {flags}, \
+             'user_data_32', extract(epoch from timestamptz '2026-11-30 23:59:59 {booked_in}')::bigint)), '{bank_zone}')",
+            u64::from_be_bytes(*marker)
+        )).trim().to_owned()
+    };
+    for zone in ["UTC", "Asia/Kathmandu", "America/Anchorage", "Pacific/Kiritimati"] {
+        assert_eq!(date(b"\xffACCDATE", 0, zone, "UTC"), "2026-11-30", "{zone}");
+    }
+    assert_eq!(
+        date(b"\xffACCCLOS", 1, "Pacific/Honolulu", "Pacific/Honolulu"),
+        "2026-11-30"
+    );
+    assert_eq!(
+        date(b"\xffACCDATE", 2, "UTC", "UTC") + &date(b"whatever", 0, "UTC", "UTC"),
+        ""
+    );
+}

@@ -9,6 +9,7 @@ extern crate logs;
 mod control_overhead;
 mod cpu_quota;
 mod engine;
+mod financial_reports;
 mod flood;
 mod floor;
 mod histogram;
@@ -197,6 +198,8 @@ pub enum Workload {
     Report,
     /// Every read operation of the REST API at 10 million transfers.
     Reads,
+    /// The first page of each financial report at 10 million transfers and 100,000 accounts.
+    FinancialReports,
     /// The ledger state machine only, on one core, without a server.
     Engine,
     /// One shard against four, each with the same CPU quota, and the latency across shards. Requires root.

@@ -4,6 +4,7 @@
 
 use crate::large_history::start_with_history;
 use crate::target::ServerEndpoint;
+use crate::workloads::Bench;
 use crate::{BenchArgs, BenchReport};
 use anyhow::{Context, Result};
 use connect::http::{self, HttpRequest};
@@ -16,37 +17,46 @@ const REPETITIONS: usize = 3;
 pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     let (mut bench, outcome, elapsed) = start_with_history(args).await?;
     let timings = tokio::task::block_in_place(|| time_reads(bench.server.endpoint()))?;
-    let slowest_ms = timings
-        .slowest_ms
-        .values()
-        .filter_map(Value::as_f64)
-        .fold(0.0, f64::max);
-    bench.add_result("slowest_read_ms", slowest_ms);
-    bench.add_result("read_ms", timings.slowest_ms);
-    bench.add_result("not_measured", timings.failed);
+    timings.add_to(&mut bench);
     bench.into_report(&outcome, elapsed)
 }
 
 #[derive(Default)]
-struct Timings {
+pub struct Timings {
     slowest_ms: Map<String, Value>,
     /// The status of each operation that needs something that this ledger lacks, such as a cluster or a case.
     failed: Map<String, Value>,
 }
 
-fn time_reads(endpoint: &ServerEndpoint) -> Result<Timings> {
-    let address = endpoint.address.parse()?;
+impl Timings {
+    pub fn add_to(self, bench: &mut Bench<'_>) {
+        let slowest_ms = self
+            .slowest_ms
+            .values()
+            .filter_map(Value::as_f64)
+            .fold(0.0, f64::max);
+        bench.add_result("slowest_read_ms", slowest_ms);
+        bench.add_result("read_ms", self.slowest_ms);
+        bench.add_result("not_measured", self.failed);
+    }
+}
+
+/// Sends a `GET`, or a `POST` if there is a body. Returns the status and the response's body.
+pub fn send(endpoint: &ServerEndpoint, path: &str, body: Option<&str>) -> Result<(u16, Vec<u8>)> {
     let options = http::Options {
         tls: endpoint.tls.clone(),
         token: endpoint.token.clone(),
         answer_bytes_max: 1 << 30,
         ..http::Options::new(Duration::from_secs(300))
     };
-    let send = |path: &str, body: Option<&str>| {
-        let request = body.map_or(HttpRequest::Get, HttpRequest::Post);
-        http::send(&address, path, request, &options).with_context(|| format!("no response to {path}"))
-    };
-    let get = |path| -> Result<Value> { Ok(serde_json::from_slice(&send(path, None)?.body)?) };
+    let request = body.map_or(HttpRequest::Get, HttpRequest::Post);
+    let response = http::send(&endpoint.address.parse()?, path, request, &options)
+        .with_context(|| format!("no response to {path}"))?;
+    Ok((response.status, response.body))
+}
+
+fn time_reads(endpoint: &ServerEndpoint) -> Result<Timings> {
+    let get = |path| -> Result<Value> { Ok(serde_json::from_slice(&send(endpoint, path, None)?.1)?) };
     let page = get("/v1/accounts/1/transfers?limit=8190")?;
     let transfers = page["transfers"]
         .as_array()
@@ -55,12 +65,16 @@ fn time_reads(endpoint: &ServerEndpoint) -> Result<Timings> {
 
     let mut requests = get_requests(&get("/openapi.json")?, transfer_ids.first().unwrap_or(&"1"));
     requests.extend(post_requests(&transfer_ids));
+    time_requests(endpoint, requests)
+}
+
+pub fn time_requests(endpoint: &ServerEndpoint, requests: Vec<Request>) -> Result<Timings> {
     let mut timings = Timings::default();
     for (name, path, body) in requests {
         let (mut slowest, mut status) = (Duration::ZERO, 0);
         for _ in 0..REPETITIONS {
             let sent_at = Instant::now();
-            status = send(&path, body.as_deref())?.status;
+            status = send(endpoint, &path, body.as_deref())?.0;
             slowest = slowest.max(sent_at.elapsed());
         }
         match status {

@@ -21,6 +21,8 @@ const COUNTERPARTIES: u64 = 8;
 pub enum AccountDistribution {
     /// Any two of [`ACCOUNT_COUNT`].
     Uniform,
+    /// Any two of this many.
+    Among(u64),
     /// Every transfer touches account 1.
     Hot,
 }
@@ -223,12 +225,15 @@ impl TrafficGenerator {
                 (1, non_hot_account(&mut self.rng))
             }
             AccountDistribution::Hot => (non_hot_account(&mut self.rng), 1),
-            AccountDistribution::Uniform => {
-                let debit = self.rng.random_range(1..=ACCOUNT_COUNT);
-                let credit = self.rng.random_range(1..ACCOUNT_COUNT);
-                (debit, if credit >= debit { credit + 1 } else { credit })
-            }
+            AccountDistribution::Uniform => self.pick_two_of(ACCOUNT_COUNT),
+            AccountDistribution::Among(count) => self.pick_two_of(count),
         }
+    }
+
+    fn pick_two_of(&mut self, count: u64) -> (u64, u64) {
+        let debit = self.rng.random_range(1..=count);
+        let credit = self.rng.random_range(1..count);
+        (debit, if credit >= debit { credit + 1 } else { credit })
     }
 }
 

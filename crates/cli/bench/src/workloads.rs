@@ -39,6 +39,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         Workload::History => large_history::history(args).await,
         Workload::Report => large_history::report(args).await,
         Workload::Reads => crate::reads::run(args).await,
+        Workload::FinancialReports => crate::financial_reports::run(args).await,
         Workload::Shards => crate::shards::run(args).await,
         Workload::Payments => crate::payments::run(args).await,
         Workload::RealPayments => crate::real_payments::run(args).await,

@@ -52,7 +52,7 @@ impl DemoBank {
         })
     }
 
-    /// Adds the holds, the scheduled transfer, the refund and the account names, and stores the mapping.
+    /// Adds the holds, the scheduled transfer, the refund and the account names, stores the mapping, and closes last month.
     pub fn finish(&self, mapping: &Mapping, ledger: &mut dyn LedgerPort) -> Result<()> {
         book(ledger, &self.activity.outstanding)?;
         let [id, purchase] = self.activity.refund;
@@ -63,14 +63,13 @@ impl DemoBank {
         refund.map_err(|problem| anyhow!("the demo's refund was refused: {:?}", problem.detail))?;
         self.books
             .set_initial_labels(&demo::labels(mapping, &self.openings))?;
-        accounting::book(&self.books.client, mapping, self.activity.opened_at)?;
         let body = SetPaymentMapping {
             mapping: demo::MAPPING_TOML.to_owned(),
         };
         self.books
             .client
-            .put_as::<PaymentMapping>("/v1/payment-mapping", &body)
-            .map(drop)
+            .put_as::<PaymentMapping>("/v1/payment-mapping", &body)?;
+        accounting::book(&self.books.client, mapping, self.activity.opened_at)
     }
 
     /// Adds a payment file's receipt, monitoring cases and a reconciliation. Call it after [`Self::finish`].

@@ -124,6 +124,12 @@ impl DatedBooks<'_> {
         self.calendar.accounting_time(transfer, booked_at)
     }
 
+    /// Whether a replay has booked a transfer again, as far as [`Self::load`] has shown.
+    #[must_use]
+    pub fn is_replayed(&self, id: TransferId) -> bool {
+        self.rebooked.contains_key(&id)
+    }
+
     async fn marked(
         &self,
         mut query: Filter,

@@ -7,7 +7,7 @@ use crate::{AccountingCalendar, CodeTotals, ComplianceError, Service, compute, s
 use aws_lc_rs::digest::{Context, SHA256};
 use boxed_async::boxed;
 use controls::compliance::{ClosedDays, Compliance, ComplianceAction};
-use ledger::{Account, Balances, LedgerId, TimestampNs};
+use ledger::{Account, Balances, LedgerId, TimestampNs, Transfer};
 use node::ClosingTotals;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -142,6 +142,10 @@ impl Service {
     ) -> Result<DatedFigures, ComplianceError> {
         let mut books = self.dated_books(calendar.clone());
         let mut accounts = books.redate(stored, LedgerId(0), TimestampNs(cutoff - 1)).await?;
+        let marked = books.closing_entries(LedgerId(0)).await?.into_iter();
+        let mut closing_entries =
+            Vec::from_iter(marked.filter(|(time, _)| time.0 < cutoff).map(|(_, it)| it));
+        closing_entries.sort_unstable_by_key(|it| it.id);
         let probe_ledger = self.probe_ledger;
         let figures = compute(move || {
             // A replay books in another order, and leaves out the probe.
@@ -150,7 +154,7 @@ impl Service {
             let ledgers = accounts.chunk_by(|one, next| one.ledger == next.ledger);
             DatedFigures {
                 ledgers: ledgers.map(|all| (all[0].ledger.0, sum_by_code(all))).collect(),
-                seal: seal(calendar.compliance(), cutoff, &accounts),
+                seal: seal(calendar.compliance(), cutoff, &accounts, &closing_entries),
             }
         });
         Ok(figures.await?)
@@ -196,7 +200,7 @@ fn posted(account: &Account) -> [u128; 2] {
 }
 
 /// The manual describes this format.
-fn seal(state: &Compliance, cutoff: u64, accounts: &[Account]) -> String {
+fn seal(state: &Compliance, cutoff: u64, accounts: &[Account], closing_entries: &[Transfer]) -> String {
     let days: Option<&ClosedDays> = state.period(cutoff).and_then(|it| it.days.as_ref());
     let rates = state
         .rates()
@@ -218,6 +222,16 @@ fn seal(state: &Compliance, cutoff: u64, accounts: &[Account]) -> String {
             account.code.0.into(),
             debits,
             credits,
+        ] {
+            hash.update(&number.to_be_bytes());
+        }
+    }
+    for entry in closing_entries {
+        for number in [
+            entry.id.0,
+            entry.debit_account_id.0,
+            entry.credit_account_id.0,
+            entry.amount.0,
         ] {
             hash.update(&number.to_be_bytes());
         }

@@ -68,7 +68,14 @@ impl Controls {
         match &command.action {
             Action::Set(setting) => self.set(access, now, actor, setting),
             Action::Propose(proposal) => self.add_proposal(access, now, actor, proposal),
-            Action::Approve { proposal, .. } => self.approve(access, now, actor, *proposal),
+            Action::Approve {
+                proposal, is_logged, ..
+            } => {
+                if let Some(approved) = self.proposals.get(proposal).filter(|_| *is_logged) {
+                    self.approval_log.add(approved, actor, now);
+                }
+                self.approve(access, now, actor, *proposal);
+            }
             Action::Reject { proposal, reason } => {
                 let status = match self.proposal(*proposal).is_some_and(|it| it.maker == actor) {
                     true => ProposalStatus::Withdrawn,

@@ -39,6 +39,9 @@ pub enum Action {
         hash: String,
         /// The id of the approver's session.
         session: String,
+        /// Whether the state keeps the approver of its transfers permanently, which needs rules version 10.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_logged: bool,
     },
     /// Rejects a proposal, or withdraws one's own. It also stops an approved payment file.
     Reject {
@@ -205,6 +208,7 @@ impl Command {
             ) => crate::compliance::DECISIONS_SINCE,
             Action::Compliance(_) => ledger::COMPLIANCE_SINCE,
             Action::Privacy(action) => action.first_rules_version(),
+            Action::Approve { is_logged: true, .. } => crate::compliance::ACCOUNTING_SINCE,
             Action::Executed { .. } => ledger::SHARDS_SINCE,
             Action::AuditIntents(_) => crate::AUDIT_INTENTS_SINCE,
             Action::Suspend { .. } => crate::suspensions::SUSPENSIONS_SINCE,

@@ -11,6 +11,7 @@
 
 pub mod accounting_dates;
 mod apply;
+mod approval_log;
 mod audit;
 mod audit_intents;
 mod cases;
@@ -31,6 +32,7 @@ mod sharding;
 mod snapshot;
 mod suspensions;
 
+pub use approval_log::PaymentApproval;
 pub use audit::{AuditBatch, AuditSettings, LogIdentity, UserActivity, Witness};
 pub use audit_intents::{AUDIT_INTENTS_SINCE, IntentAction};
 pub use cases::{Case, CaseClosure, CaseKind, FAILURE_CASES_SINCE};
@@ -68,6 +70,7 @@ pub struct Controls {
     approval: Option<Arc<ApprovalRules>>,
     proposals: Map<u64, Arc<Proposal>>,
     last_proposal: u64,
+    approval_log: approval_log::ApprovalLog,
     /// Derived from the proposals: the latest review of each maker and first transfer.
     reviews: Map<(u64, TransferId), u64>,
     /// The proposal and position of each transfer that belongs to an approved payment file.

@@ -108,6 +108,7 @@ impl Controls {
                 proposal,
                 hash,
                 session,
+                ..
             } => {
                 let proposal = self.require_pending(*proposal, now)?;
                 self.check_may_approve(access, actor, proposal)?;

@@ -1,5 +1,6 @@
 //! The snapshot encoding of the controls, which is JSON.
 
+use crate::approval_log::ApprovalLog;
 use crate::audit::AuditState;
 use crate::compliance::Compliance;
 use crate::content::ExternalValue;
@@ -48,6 +49,8 @@ struct Snapshot {
     is_sharded: bool,
     #[serde(default, skip_serializing_if = "Recovery::is_unused")]
     recovery: Recovery,
+    #[serde(default, skip_serializing_if = "ApprovalLog::is_empty")]
+    approval_log: ApprovalLog,
 }
 
 fn pairs<K: Ord + Clone, V: Clone>(map: &Map<K, V>) -> Vec<(K, V)> {
@@ -89,6 +92,7 @@ impl Controls {
             privacy: self.privacy.clone(),
             is_sharded: self.is_sharded,
             recovery: self.recovery.clone(),
+            approval_log: self.approval_log.clone(),
         };
         serde_json::to_vec(&snapshot).expect("strings and numbers always serialize to JSON")
     }
@@ -119,6 +123,7 @@ impl Controls {
             privacy: it.privacy,
             is_sharded: it.is_sharded,
             recovery: it.recovery,
+            approval_log: it.approval_log,
             suspension_ends: crate::suspensions::index(it.cases.iter()),
             cases: it.cases.into_iter().map(|it| (it.id, Arc::new(it))).collect(),
             audit: AuditState {

@@ -161,6 +161,7 @@ fn approval(session: &str) -> Command {
     control(
         APPROVER,
         Action::Approve {
+            is_logged: false,
             proposal: 1,
             hash,
             session,

@@ -51,6 +51,7 @@ const AREAS: &[fn() -> Vec<Endpoint>] = &[
     compliance::time_zone::endpoints,
     reports::endpoints,
     reports::settings::endpoints,
+    reports::journal_files::endpoints,
     recovery::endpoints,
     privacy::endpoints,
     privacy::persons::endpoints,

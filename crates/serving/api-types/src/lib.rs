@@ -39,6 +39,7 @@ pub mod compliance;
 pub mod diagnostics;
 pub mod hand_written;
 pub mod incidents;
+pub mod journal_files;
 pub mod ledgers;
 pub mod payment_files;
 pub mod payments;

@@ -131,6 +131,10 @@ pub struct QueryPayments {
     /// The whole reference, exactly as it was booked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
+    /// Part of the reference, or of a party's name or account number that the metadata states. Case, accents, spaces and
+    /// punctuation are ignored. It has no index.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub text: Option<String>,
     /// The ledger's number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ledger: Option<u32>,

@@ -147,7 +147,7 @@ pub struct FinancialReport {
     /// Liabilities, equity and earnings in a balance sheet, and net income in an income statement. Absent while a line is unclassified.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result: Option<SignedDecimal>,
-    /// The entries of a general ledger, in booking order.
+    /// The entries of a general ledger: in booking order, or in the fiscal presentation by accounting date.
     pub entries: Vec<ReportEntry>,
     /// Continues the report, even after an empty page.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -233,6 +233,26 @@ pub struct ReportEntry {
     pub amount: Decimal,
     /// The text for people. May be empty.
     pub description: String,
+    /// The payment's reference.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
+    /// In the fiscal presentation of one account: its debits minus credits after this entry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub balance: Option<SignedDecimal>,
+    /// With `author=true`. Absent if they are unknown, as for imported, scheduled and replayed transfers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authors: Option<EntryAuthors>,
+}
+
+/// The users behind an entry.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct EntryAuthors {
+    /// Who submitted it. Absent if authentication was off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub maker: Option<String>,
+    /// Who approved it. Approvals are recorded from rules version 10.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub approver: Option<String>,
 }
 
 /// One side of an entry.
@@ -243,6 +263,6 @@ pub struct ReportParty {
     /// Its code, if you may read the account.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<u32>,
-    /// The name of the payer or payee. May be empty.
+    /// The name of the payer or payee, or in the fiscal presentation that of the account. May be empty.
     pub name: String,
 }

@@ -19,7 +19,7 @@ const ENTRIES: [Entry; 12] = [
     Entry { label: "overview", pages: &[""] },
     Entry { label: "accounts", pages: &["accounts"] },
     Entry { label: "group-payments", pages: &["transfers", "schedule", "payment-files"] },
-    Entry { label: "group-accounting", pages: &["reports", "trial-balance", "reconciliation", "periods"] },
+    Entry { label: "group-accounting", pages: &["reports", "journal", "trial-balance", "reconciliation", "periods"] },
     Entry { label: "approvals", pages: &["approvals"] },
     Entry { label: "group-compliance", pages: &["compliance-cases", "screening", "limits"] },
     Entry { label: "group-privacy", pages: &["data-requests", "privacy"] },

@@ -5,6 +5,7 @@ use crate::problem::Problem;
 use crate::visitor::{Visitor, json_body};
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
+use data_encoding::BASE64;
 use maud::{Markup, html};
 use multer::{Constraints, Multipart, SizeLimit};
 use serde_json::{Value, json};
@@ -30,6 +31,22 @@ impl Upload {
             let document = json!({ "code": code, "detail": format!("expected a form with a file of at most 8 MiB, and at most {FIELDS_MAX} fields") });
             Problem { status, document }
         })
+    }
+
+    /// Reads a form that has a chosen file, or that of a preview in its field `content`.
+    pub(crate) async fn read_or_carried(request: Request) -> Result<Self, Problem> {
+        let mut form = Self::read(request).await?;
+        if let Some(content) = form.fields.given("content") {
+            form.file = BASE64
+                .decode(content.as_bytes())
+                .or(Err(Problem::from_status(StatusCode::BAD_REQUEST)))?;
+        }
+        Ok(form)
+    }
+
+    /// The field that carries the file from a preview to its confirmation.
+    pub(crate) fn carried(&self) -> Markup {
+        crate::ui::hidden("content", &BASE64.encode(&self.file))
     }
 
     async fn parse(request: Request) -> multer::Result<Self> {

@@ -88,6 +88,9 @@ impl Problem {
         if let Some(result) = self.result() {
             return refusal(language, result);
         }
+        if self.document["pointer"] == "/accounting_date" {
+            return language.translate("financial-date-error", None);
+        }
         let fallback = match self.status {
             StatusCode::FORBIDDEN => "problem-API-0019",
             StatusCode::NOT_FOUND => "problem-API-0016",

@@ -464,6 +464,7 @@ impl Gateway {
             _ => None,
         };
         let approval = Action::Approve {
+            is_logged: self.node.rules_version() >= controls::compliance::ACCOUNTING_SINCE,
             proposal: id,
             hash,
             session: session_id(request.caller),

@@ -8,15 +8,18 @@ mod customer_text;
 mod details;
 mod documents;
 mod effects;
+mod entry_authors;
 mod event_cursor;
 mod events;
 mod feed;
 mod file_reviews;
 mod financial_reports;
 mod follow_up;
+mod general_ledger;
 mod held_transactions;
 mod idempotency;
 mod imports;
+mod journal_entries;
 mod labels;
 mod party_changes;
 mod payment_facts;
@@ -48,14 +51,15 @@ pub(crate) use accounts::AccountCache;
 pub use customer_text::{HasAccounts, PaymentText};
 pub use details::{HoldState, RefundState, TransferDetails};
 pub(crate) use documents::decrypt;
+pub use entry_authors::Authors;
 pub use event_cursor::EventCursor;
 pub use events::{EVENT_TYPES, Event, EventPage, EventQuery, EventSubject, FailedTransfer};
 pub use feed::{Feed, FeedBlock, FeedBody, FeedEntry, FeedEvent, FeedOptions};
-pub use financial_reports::{
-    ClosingEntry, DatedEntry, LedgerFigures, Movement, ReportCursor, ReportPage, ReportScope,
-};
+pub use financial_reports::{ClosingEntry, LedgerFigures, Movement, ReportCursor, ReportPage, ReportScope};
 pub use follow_up::{FollowUp, LegAmount};
+pub use general_ledger::DatedEntry;
 pub use idempotency::RequestKey;
+pub use journal_entries::{EntryOutcome, JournalEntry};
 pub use labels::{AccountLabel, LabeledAccount};
 pub use payment_files::{
     PaymentOutcome, Receipt, ReceiptEntry, ReceiptPage, ReceiptQuery, StoredMapping, UploadStatus,

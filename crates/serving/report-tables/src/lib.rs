@@ -1,5 +1,7 @@
 //! Lays a financial report out as rows, for the console, the command line and spreadsheets. This crate computes no figure.
 
+pub mod files;
+
 use api_types::reports::{
     FinancialReport, LineRole, ReportAmounts, ReportEntry, ReportKind, ReportLine, ReportParty,
     ReportSection, UNCLASSIFIED,
@@ -29,11 +31,12 @@ pub enum RowKind {
     Header,
     /// A section's name or a total.
     Summary,
-    /// A line that no account code has, such as retained earnings.
+    /// A line that leads nowhere, such as retained earnings.
     Derived,
     Code(u32),
     Account(Decimal),
     Transfer(Decimal),
+    Transaction(Decimal),
 }
 
 pub struct Row {
@@ -60,7 +63,7 @@ impl Row {
 /// In characters.
 pub fn column_widths(kind: ReportKind) -> &'static [u8] {
     match kind {
-        ReportKind::GeneralLedger => &[16, 36, 36, 36, 20, 20, 42, 42, 42],
+        ReportKind::GeneralLedger => &[16, 36, 36, 36, 20, 20, 42, 42, 42, 20, 20, 16, 16],
         _ => &[8, 42, 20, 20, 20, 20, 42],
     }
 }
@@ -73,6 +76,8 @@ pub struct Layout<'a> {
     pub translate: &'a dyn Fn(&str) -> String,
     /// Whether to add the columns of ids, which are too wide for a screen.
     pub has_ids: bool,
+    /// Whether a general ledger is that of one account.
+    pub has_balance: bool,
 }
 
 impl Layout<'_> {
@@ -142,10 +147,18 @@ impl Layout<'_> {
         }
         rows.extend(self.further_rows());
         if self.kind == ReportKind::GeneralLedger {
-            let header = self.header(
+            let mut header = self.header(
                 &["date", "description", "debit", "credit", "amount", "booked"],
                 &["transfer-id", "debit-id", "credit-id"],
             );
+            let further =
+                self.has_balance
+                    .then_some("balance")
+                    .into_iter()
+                    .chain(["reference", "maker", "approver"]);
+            header
+                .cells
+                .extend(further.map(|key| Cell::Text(self.label(key))));
             rows.insert(rows.len() - report.entries.len(), header);
         }
         rows
@@ -297,6 +310,14 @@ impl Layout<'_> {
             cells
                 .extend([entry.transfer_id, entry.debit.account_id, entry.credit.account_id].map(Cell::text));
         }
+        if self.has_balance {
+            cells.push(entry.balance.map_or(Cell::EMPTY, |it| self.money(it)));
+        }
+        let [maker, approver] = match &entry.authors {
+            Some(authors) => [authors.maker.clone(), authors.approver.clone()],
+            None => [Some(self.label("unknown")), Some(self.label("unknown"))],
+        };
+        cells.extend([entry.reference.clone(), maker, approver].map(|it| Cell::Text(it.unwrap_or_default())));
         Row {
             kind: RowKind::Transfer(entry.transfer_id),
             cells,

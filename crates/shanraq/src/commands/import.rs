@@ -14,8 +14,9 @@ use ledger::TimestampNs;
 use listing::Listing;
 use payments::{
     BatchReport, Confirmation, DryRun, FuturePaymentPolicy, ImportFailure, ImportOptions, ImportReport,
-    LedgerPort, Mapping, PaymentFile, PaymentReport, PaymentsError, ReportSink, StatusReportHeader,
-    StatusReportSpool, import_file, import_opening_balances, open_payments, open_payments_from_bytes,
+    LedgerPort, Mapping, OpeningDate, PaymentFile, PaymentReport, PaymentsError, ReportSink,
+    StatusReportHeader, StatusReportSpool, import_dated_opening_balances, import_file, open_payments,
+    open_payments_from_bytes,
 };
 use remote::books::BooksClient;
 use remote::grpc::RemoteArgs;
@@ -52,6 +53,9 @@ pub struct ImportArgs {
     /// Opening balances (CSV), booked before the payments. An optional name column names unnamed accounts.
     #[arg(long)]
     opening: Option<PathBuf>,
+    /// The day on which the opening balances count in the financial reports, such as 2026-10-31. Default: today.
+    #[arg(long, value_name = "DAY", requires = "opening")]
+    opening_date: Option<jiff::civil::Date>,
     /// How to handle payments that are not due yet.
     #[arg(long, value_enum, default_value_t = FuturePayments::Refuse)]
     later: FuturePayments,
@@ -72,7 +76,7 @@ pub struct ImportArgs {
     #[arg(long)]
     reports: Option<PathBuf>,
     /// Payment files.
-    #[arg(required = true)]
+    #[arg(required_unless_present = "opening")]
     files: Vec<PathBuf>,
 }
 
@@ -116,6 +120,10 @@ pub fn run(args: &ImportArgs) -> Result<bool> {
     let importer = Importer {
         args,
         mapping: &mapping,
+        opening_date: args
+            .opening_date
+            .map(|day| super::period::opening_date(&args.remote, day))
+            .transpose()?,
         refuse_duplicates: is_interactive,
         piped_inputs: read_pipes(args)?,
     };
@@ -221,6 +229,7 @@ impl ImportTarget<'_> {
 struct Importer<'a> {
     args: &'a ImportArgs,
     mapping: &'a Mapping,
+    opening_date: Option<OpeningDate>,
     refuse_duplicates: bool,
     /// The contents of inputs that are pipes. They can be read only once, but may be planned and then imported.
     piped_inputs: HashMap<PathBuf, Vec<u8>>,
@@ -239,8 +248,9 @@ impl Importer<'_> {
                 .get(path)
                 .cloned()
                 .map_or_else(|| read_with_size_limit(path), Ok);
-            let result =
-                bytes.and_then(|bytes| book_opening_balances(&bytes, &name, self.mapping, target.ledger()));
+            let result = bytes.and_then(|bytes| {
+                book_opening_balances(&bytes, &name, self.mapping, self.opening_date, target.ledger())
+            });
             let mut summary = Summary::from_result(&name, result);
             summary.listing = matches!(target, ImportTarget::DryRun(_)).then(Listing::default);
             if summary.error.is_some() {
@@ -310,12 +320,14 @@ fn book_opening_balances(
     bytes: &[u8],
     name: &str,
     mapping: &Mapping,
+    date: Option<OpeningDate>,
     ledger: &mut dyn LedgerPort,
 ) -> Result<Summary> {
     let (bar, mut notes) = (StageProgressBar::new(name), Vec::new());
-    let reports = import_opening_balances(
+    let reports = import_dated_opening_balances(
         bytes,
         mapping,
+        date,
         ledger,
         &mut |progress| bar.update(progress),
         &mut notes,

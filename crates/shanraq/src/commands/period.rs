@@ -215,3 +215,26 @@ fn print_period(period: &ClosedPeriod, remote: &RemoteArgs) -> Result<()> {
     }
     Ok(())
 }
+
+/// The value of `--opening-date` in the bank's calendar.
+pub(super) fn opening_date(remote: &RemoteArgs, day: jiff::civil::Date) -> Result<payments::OpeningDate> {
+    let client = AdminClient::new(remote)?;
+    let start = day.in_tz(&super::time_zone::in_force(remote)?.time_zone)?;
+    let last_second = u32::try_from(start.end_of_day()?.timestamp().as_second()).ok();
+    let last_second = last_second
+        .filter(|_| start.timestamp() <= jiff::Timestamp::now())
+        .context("--opening-date must be a day from 1970 until today")?;
+    let mut is_closed = false;
+    if let Some(newest) = client.get_as::<PeriodList>("/v1/periods")?.periods.first() {
+        let end = match &newest.time_zone {
+            Some(zone) => day.in_tz(zone)?.end_of_day()?,
+            None => start.end_of_day()?,
+        };
+        is_closed = end.timestamp().as_nanosecond() < newest.cutoff.0.into();
+    }
+    Ok(payments::OpeningDate {
+        user_data_64: controls::accounting_dates::DATE_MARKER,
+        user_data_32: last_second,
+        is_closed,
+    })
+}

@@ -1,11 +1,11 @@
 //! `shanraq report`: the financial reports and the chart of accounts.
 
+mod files;
+
 use crate::output::{given_parameters, print_line};
 use anyhow::{Context, Result, bail, ensure};
 use api_types::ledgers::LedgerList;
-use api_types::reports::{
-    AccountingSettings, ChartOfAccounts, ExchangeRate, ExchangeRates, FinancialReport, ReportKind,
-};
+use api_types::reports::{AccountingSettings, ExchangeRate, ExchangeRates, FinancialReport, ReportKind};
 use clap::{Args, Subcommand};
 use durable_file::{Mode, PendingFile};
 use remote::account_lookup::AccountArg;
@@ -16,7 +16,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use table_export::{Cell, Format, TableWriter};
 
-/// Produce financial reports, and keep the chart of accounts.
+/// Produce financial reports, keep the chart of accounts, and book journals.
 #[derive(Debug, Args)]
 pub struct ReportArgs {
     #[command(flatten)]
@@ -39,9 +39,20 @@ enum Action {
     GeneralLedger(Scope),
     /// Show or replace the chart of accounts.
     Chart {
-        /// Replace it with this file, which has the form that --json prints.
+        /// Replace it with this file, which is CSV with the columns code, name, type and opposite_code, or what --json prints.
         #[arg(long, value_name = "FILE")]
         set: Option<PathBuf>,
+        /// Only show what the file would change.
+        #[arg(long, requires = "set")]
+        dry_run: bool,
+    },
+    /// Book the journal entries of a CSV file, each at most once. Exits with 2 if any is refused.
+    Journal {
+        /// It has the columns entry, date, account, debit and credit, and optionally currency and description.
+        file: PathBuf,
+        /// Only check the file, and show what it would book.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Show or change the fiscal year, the reporting currency and the bank's name.
     Settings {
@@ -92,8 +103,8 @@ struct Scope {
     out: Option<PathBuf>,
 }
 
-/// Runs the command.
-pub fn run(args: &ReportArgs) -> Result<()> {
+/// Runs the command. Returns false if a journal entry was refused.
+pub fn run(args: &ReportArgs) -> Result<bool> {
     let (kind, scope) = match &args.action {
         Action::BalanceSheet(scope) => (ReportKind::BalanceSheet, scope),
         Action::IncomeStatement(scope) => (ReportKind::IncomeStatement, scope),
@@ -114,19 +125,19 @@ pub fn run(args: &ReportArgs) -> Result<()> {
                 it.bank_name = bank_name.as_deref().map(Into::into).or(it.bank_name.take());
             };
             let is_change = first_month.is_some() || reporting_currency.is_some() || bank_name.is_some();
-            return settings(&args.remote, is_change.then_some(change));
+            return settings(&args.remote, is_change.then_some(change)).map(|()| true);
         }
-        Action::Rates { day, rates } => return exchange_rates(&args.remote, day.as_deref(), rates),
-        Action::Chart { set } => {
-            return chart(
-                &AdminClient::new(&args.remote)?.for_long_work(),
-                set.as_deref(),
-                args.remote.json,
-            );
+        Action::Rates { day, rates } => {
+            return exchange_rates(&args.remote, day.as_deref(), rates).map(|()| true);
         }
+        Action::Chart { set, dry_run } => {
+            return files::chart(&args.remote, set.as_deref(), *dry_run).map(|()| true);
+        }
+        Action::Journal { file, dry_run } => return files::journal(&args.remote, file, *dry_run),
     };
     if let Some(path) = &scope.out {
         return export(&args.remote, kind, scope, path)
+            .map(|()| true)
             .with_context(|| format!("{} was not written", path.display()));
     }
     for_each_page(&args.remote, kind, scope, |report, rows| {
@@ -135,33 +146,8 @@ pub fn run(args: &ReportArgs) -> Result<()> {
             false => print_rows(rows),
         }
         Ok(())
-    })
-}
-
-fn chart(client: &AdminClient, replacement: Option<&Path>, json: bool) -> Result<()> {
-    const PATH: &str = "/v1/chart-of-accounts";
-    let chart = match replacement {
-        Some(path) => {
-            let text =
-                std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-            let body: serde_json::Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-                .with_context(|| format!("{} is not JSON", path.display()))?;
-            client.put_as::<ChartOfAccounts>(PATH, &body)?
-        }
-        None => client.get_as(PATH)?,
-    };
-    if json {
-        println!("{:#}", chart.json);
-        return Ok(());
-    }
-    print_line(" code  type       name");
-    for account in &chart.body.accounts {
-        print_line(&format!(
-            "{:>5}  {:9}  {}",
-            account.code, account.account_type, account.name.0
-        ));
-    }
-    Ok(())
+    })?;
+    Ok(true)
 }
 
 fn settings(remote: &RemoteArgs, change: Option<impl FnOnce(&mut AccountingSettings)>) -> Result<()> {
@@ -278,6 +264,10 @@ fn for_each_page(
                     .then_some("fiscal")
                     .or(ledger.is_none().then_some("cumulative")),
             ),
+            (
+                "author",
+                (kind == ReportKind::GeneralLedger && (is_fiscal || !remote.json)).then_some("true"),
+            ),
             ("prior", (is_fiscal && kind.is_statement()).then_some("true")),
         ]);
         let path = format!(
@@ -294,6 +284,7 @@ fn for_each_page(
             report: &report,
             translate: &report_tables::english,
             has_ids: true,
+            has_balance: is_fiscal && account.is_some(),
         };
         let rows = if page.is_none() {
             layout.first_rows()

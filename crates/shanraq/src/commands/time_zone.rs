@@ -42,7 +42,11 @@ pub fn run(args: &TimeZoneArgs) -> Result<()> {
         let bank = AdminClient::new(&args.remote)?.put_as::<BankTimeZone>(PATH, &body)?;
         return print(args, &bank);
     }
-    print(args, &fetch(&args.remote)?.unwrap_or_else(utc))
+    print(args, &in_force(&args.remote)?)
+}
+
+pub(super) fn in_force(remote: &RemoteArgs) -> Result<BankTimeZone> {
+    Ok(fetch(remote)?.unwrap_or_else(utc))
 }
 
 fn print(args: &TimeZoneArgs, bank: &BankTimeZone) -> Result<()> {

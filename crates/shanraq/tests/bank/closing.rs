@@ -6,9 +6,9 @@ use harness::client::Client;
 use harness::wait::eventually;
 use serde_json::{Value, json};
 
-const EUR: u32 = 978;
-const USD: u32 = 840;
-const CHART: [(u16, &str); 6] = [
+pub const EUR: u32 = 978;
+pub const USD: u32 = 840;
+pub const CHART: [(u16, &str); 6] = [
     (1, "liability"),
     (1000, "asset"),
     (2010, "liability"),
@@ -18,12 +18,12 @@ const CHART: [(u16, &str); 6] = [
 ];
 
 #[derive(Clone, Copy)]
-struct Account {
-    id: u128,
-    ledger: u32,
+pub struct Account {
+    pub id: u128,
+    pub ledger: u32,
 }
 
-fn set_chart(bank: &Bank, chart: &[(u16, &str)]) {
+pub fn set_chart(bank: &Bank, chart: &[(u16, &str)]) {
     let line = |(code, kind): &(u16, &str)| json!({ "code": code, "name": format!("Line {code}"), "account_type": kind });
     bank.change(
         "PUT",
@@ -33,7 +33,7 @@ fn set_chart(bank: &Bank, chart: &[(u16, &str)]) {
 }
 
 /// The accounts alternate between the shards.
-fn open<const N: usize>(bank: &mut Bank, ledger: u32, currency: &str, codes: [u16; N]) -> [Account; N] {
+pub fn open<const N: usize>(bank: &mut Bank, ledger: u32, currency: &str, codes: [u16; N]) -> [Account; N] {
     let description = json!({ "name": currency, "currency": currency, "scale": 2 });
     bank.admin
         .call("PUT", &format!("/v1/ledgers/{ledger}"), &description);
@@ -48,7 +48,7 @@ fn open<const N: usize>(bank: &mut Bank, ledger: u32, currency: &str, codes: [u1
     })
 }
 
-fn entry(bank: &mut Bank, day: &str, [debit, credit]: [Account; 2], amount: u64) -> Value {
+pub fn entry(bank: &mut Bank, day: &str, [debit, credit]: [Account; 2], amount: u64) -> Value {
     let posting = |it: Account, side| json!({ "account_id": it.id.to_string(), "ledger": it.ledger, "side": side, "amount": amount });
     let id = bank.id_beside(debit.id).to_string();
     json!({ "id": id, "code": 1, "postings": [posting(debit, "debit"), posting(credit, "credit")], "accounting_date": day })
@@ -60,17 +60,17 @@ fn book(bank: &mut Bank, day: &str, accounts: [Account; 2], amount: u64) -> Valu
     entry
 }
 
-fn close(bank: &Bank, month: &str) {
+pub fn close(bank: &Bank, month: &str) {
     bank.change("POST", "/v1/periods", &json!({ "through": month }));
     eventually(|| bank.get("/v1/periods")["periods"][0]["seal"].is_string());
 }
 
-fn report(bank: &Bank, query: &str) -> Value {
+pub fn report(bank: &Bank, query: &str) -> Value {
     bank.get(&format!("/v1/financial-reports/{query}"))
 }
 
 /// Each line as its section, its role or code, and its amount.
-fn lines(report: &Value) -> Vec<String> {
+pub fn lines(report: &Value) -> Vec<String> {
     let mut lines = Vec::new();
     for section in items(&report["sections"]) {
         for line in items(&section["lines"]) {

@@ -7,6 +7,8 @@ mod closing;
 mod contracts;
 mod control_failures;
 mod customers;
+mod hledger;
+mod journal_files;
 mod keys;
 mod lifetime_caps;
 mod parties;

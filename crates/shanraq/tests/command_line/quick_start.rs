@@ -54,6 +54,23 @@ fn the_demo_has_a_case_a_receipt_and_a_break() {
             "{code}"
         );
     }
+    let cutoff: u64 = harness::wait::wait_for("last month's seal", || {
+        let period = node.get("/v1/periods")["periods"][0].take();
+        period["seal"]
+            .as_str()
+            .and(period["cutoff"].as_str()?.parse().ok())
+    });
+    let [sheet, income] = ["balance-sheet", "income-statement"].map(|kind| {
+        node.get(&format!(
+            "/v1/financial-reports/{kind}?consolidated=true&to={}",
+            cutoff - 1
+        ))
+    });
+    assert_eq!(sheet["sections"][0]["total"]["amount"], sheet["result"]);
+    assert_eq!(
+        (&income["closed"], &income["result"]),
+        (&json!(true), &json!("1061800"))
+    );
     let overview = node.get_text("/console/");
     for work in [
         "Open sanctions and monitoring cases",

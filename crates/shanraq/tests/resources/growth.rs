@@ -56,6 +56,7 @@ const KINDS: &[Kind] = &[
     kind("a transaction", "/v1/transactions", [400, 15], transaction),
     kind("payments in CSV", PLAN, [5_000, 20], payments_csv),
     kind("pain.001", PLAN, [1_000, 5], pain001),
+    kind("a journal", "/v1/journal-files/preview", [100, 4], journal),
     kind("a list in CSV", LISTS, [2_000, 3], list_csv),
     kind("a list in XML", LISTS, [1_500, 3], list_xml),
     kind("MT940", STATEMENTS, [10_000, 5], mt940),
@@ -100,6 +101,16 @@ fn payments_csv(_: &Inputs, size: Size) -> String {
             it + 1
         ))
     )
+}
+
+fn journal(inputs: &Inputs, size: Size) -> String {
+    let credits = repeat(size.width, |it| {
+        format!(",,#{},,1\n", inputs.payees().start + it as u128)
+    });
+    let entries = repeat(size.length, |it| {
+        format!("J{it},2026-01-05,#{PAYER},{}\n{credits}", size.width)
+    });
+    format!("entry,date,account,debit,credit\n{entries}")
 }
 
 fn pain001(_: &Inputs, size: Size) -> String {

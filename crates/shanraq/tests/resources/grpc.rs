@@ -131,6 +131,10 @@ pub async fn call(caller: &Client, inputs: &Inputs, method: &str) -> Result<(), 
                 .map(drop)
         }
         "LookupAccounts" => client.lookup_accounts(lookup(inputs.payees())).await.map(drop),
+        "AccountingDates" => client
+            .accounting_dates(lookup(inputs.transfers()))
+            .await
+            .map(drop),
         "LookupTransfers" => client
             .lookup_transfers(lookup(inputs.transfers()))
             .await

@@ -175,7 +175,7 @@ impl Inputs {
     pub fn query(&self, operation: &str) -> Option<&'static str> {
         Some(match operation {
             "getPerson" | "exportPerson" => "account_ids=9",
-            "getFinancialReport" => "ledger=978&limit=1000",
+            "getFinancialReport" => "ledger=978&limit=1000&presentation=fiscal&author=true",
             "getCloseChecklist" => "through=now",
             "exportBlocks" => "first=1&last=50",
             "importSanctionsList" | "reconcileStatements" => "dry_run=true",
@@ -241,6 +241,19 @@ impl Inputs {
     fn file(&self, operation: &str) -> Option<String> {
         let rows = |row: fn(usize) -> String| (0..12 * self.items).map(row).collect::<String>();
         Some(match operation {
+            "previewJournalFile" | "bookJournalFile" => {
+                let mut payees = self.payees();
+                let entries = self.new_ids((self.items / 8).min(1_000)).map(|number| {
+                    let credits =
+                        String::from_iter(payees.by_ref().take(7).map(|id| format!(",,#{id},,0.01\n")));
+                    format!(
+                        "J{number},{},#{PAYER},0.07,,{}\n{credits}",
+                        jiff::Timestamp::now().strftime("%F"),
+                        "d".repeat(1_000)
+                    )
+                });
+                "entry,date,account,debit,credit,description\n".to_owned() + &String::from_iter(entries)
+            }
             "planPaymentFile" | "uploadPaymentFile" => {
                 "payment_id,debtor_account,creditor_account,amount,currency\n".to_owned()
                     + &rows(|it| {

@@ -90,6 +90,7 @@ impl Bank {
             &format!("/v1/reconciliations/{account}/reset"),
             &Value::Null,
         );
+        self.book_journal_file();
         self.close_period();
         eventually(|| {
             self.admin

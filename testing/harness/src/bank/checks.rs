@@ -72,6 +72,12 @@ impl Bank {
             );
             assert_eq!(response["result"], "exceeds_refundable_amount", "{response}");
         }
+        if let Some(command) = self.model.journal_files.last() {
+            assert!(
+                self.admin.run_ok(command).stdout.contains("1 booked earlier"),
+                "a journal file was booked again"
+            );
+        }
         if let Some(file) = self.model.payment_files.last() {
             self.upload(file);
             let paid = number(&self.get("/v1/ledgers/978/trial-balance")["totals"]["debits_posted"]);

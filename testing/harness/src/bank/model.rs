@@ -87,6 +87,8 @@ pub struct Model {
     pub failed: Vec<u128>,
     pub used_keys: Vec<String>,
     pub payment_files: Vec<String>,
+    /// The commands that booked them.
+    pub journal_files: Vec<String>,
     pub statements: Vec<super::reconciling::ImportedStatement>,
     pub frozen: BTreeSet<u128>,
     /// The accounts of each frozen customer, by owner.

@@ -1,11 +1,36 @@
 //! Closes periods, and checks that nothing changes their reports afterwards.
 
-use super::model::{Bank, items, number, text};
+use super::model::{Bank, Payment, items, number, text};
 use crate::wait::wait_for;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 impl Bank {
+    pub fn book_journal_file(&mut self) {
+        let Payment {
+            id, debit, credit, ..
+        } = self.own_payment(1);
+        let day = jiff::Timestamp::now().strftime("%F");
+        let rows = format!("entry,date,account,debit,credit\nJ{id},{day},#{debit},0.01\n,,#{credit},,0.01\n");
+        let command = format!(
+            "report journal {}",
+            self.write(&format!("journal-{id}.csv"), &rows)
+        );
+        self.admin.run_ok(&command);
+        let found = self.post("/v1/payments/query", &json!({ "reference": format!("J{id}") }));
+        let id = Payment::from_json(&found["payments"][0]["legs"][0]).id;
+        self.model.posted.insert(
+            id,
+            Payment {
+                id,
+                debit,
+                credit,
+                amount: 1,
+            },
+        );
+        self.model.journal_files.push(command);
+    }
+
     /// Completes the chart, and closes everything so far.
     pub fn close_period(&mut self) {
         let checklist = self.get("/v1/close-checklist?through=now");

@@ -197,7 +197,7 @@ pub(crate) fn parse_signed_amount(
 ///
 /// # Errors
 /// Returns a message for the user.
-fn parse_date(text: &str, order: Option<DateOrder>) -> Result<Date, String> {
+pub(crate) fn parse_date(text: &str, order: Option<DateOrder>) -> Result<Date, String> {
     let invalid_date = || format!("{text:?} is not a valid date; use the format 2026-11-22");
     let normalized: String = strip_text_quoting(text).chars().map(normalize_char).collect();
     // Russian dates are followed by an abbreviation of "year".

@@ -231,7 +231,7 @@ fn identify_columns(
         .iter()
         .find(|name| !is_present(name))
     {
-        let text = match unknown.is_empty() {
+        let text = match unknown.is_empty() || options.is_built_in {
             true => "this column is missing".to_owned(),
             false => {
                 unknown.truncate(REPORTED_NAMES_MAX);
@@ -243,9 +243,12 @@ fn identify_columns(
         return Err(csv_error(line, missing, &text));
     }
     if let Some(heading) = unknown.first() {
+        let advice = match options.is_built_in {
+            true => "Rename or remove it",
+            false => "Map it with csv.columns or skip it with csv.ignore_columns in the mapping",
+        };
         let text = format!(
-            "unknown column; expected one of {}. Map it with csv.columns or skip it with \
-             csv.ignore_columns in the mapping; columns named x_… are always skipped",
+            "unknown column; expected one of {}. {advice}; columns named x_… are always skipped",
             known_columns.join(", ")
         );
         return Err(csv_error(line, heading, &text));
@@ -337,6 +340,6 @@ impl CsvRow<'_> {
     }
 }
 
-fn csv_error(line: u64, column: &str, text: &str) -> PaymentsError {
+pub(crate) fn csv_error(line: u64, column: &str, text: &str) -> PaymentsError {
     PaymentsError::Csv(LocatedError::new(line, column, text))
 }

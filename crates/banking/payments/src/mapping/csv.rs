@@ -22,6 +22,8 @@ pub(crate) struct CsvOptions {
     columns: BTreeMap<String, String>,
     /// Columns that are not read.
     ignored: BTreeSet<String>,
+    /// Whether no mapping can change these options.
+    pub(crate) is_built_in: bool,
 }
 
 /// A thousands separator. All kinds of spaces are equivalent.
@@ -108,6 +110,7 @@ impl TryFrom<Given> for CsvOptions {
             }
         }
         Ok(Self {
+            is_built_in: false,
             encoding: raw.encoding,
             decimal_comma: raw.decimal_comma,
             thousands_separator: raw.thousands_separator,
@@ -139,6 +142,18 @@ fn normalize_name(name: &str) -> String {
 }
 
 impl CsvOptions {
+    /// Options that do not come from a mapping. Each synonym is a normalized header name and its column.
+    pub(crate) fn built_in(synonyms: &[(&str, &str)]) -> Self {
+        Self {
+            columns: synonyms
+                .iter()
+                .map(|&(name, column)| (name.to_owned(), column.to_owned()))
+                .collect(),
+            is_built_in: true,
+            ..Self::default()
+        }
+    }
+
     /// Resolves a header name to a column, directly or through the mapping. An unknown name is returned in
     /// normalized form.
     pub(crate) fn resolve_column(&self, heading: &str) -> String {

@@ -2,6 +2,8 @@
 
 use crate::admin_client::AdminClient;
 use anyhow::{Context, Result, ensure};
+use api_types::compliance::periods::PeriodList;
+use jiff::tz::TimeZone;
 use ledger::TimestampNs;
 use payments::Mapping;
 use serde_json::json;
@@ -31,8 +33,20 @@ const CHART: [(u16, &str, &str); 11] = [
 const OPENING_FUNDS: [(&str, &str, u64); 2] =
     [("EUR", "TARGET-EUR", 350_000_000), ("JPY", "TOKYO", 65_000_000)];
 
-/// It can be repeated. The clearing accounts must exist.
+/// Invented prices in euros.
+const RATES: [(&str, &str); 3] = [("USD", "0.92"), ("KWD", "3.01"), ("JPY", "0.0061")];
+
+/// Ends with the close of last month. It can be repeated. The clearing accounts must exist.
 pub(super) fn book(client: &AdminClient, mapping: &Mapping, opened_at: TimestampNs) -> Result<()> {
+    if !client.get_as::<PeriodList>("/v1/periods")?.periods.is_empty() {
+        return Ok(());
+    }
+    let month_end = jiff::Timestamp::now()
+        .to_zoned(TimeZone::UTC)
+        .date()
+        .first_of_month()
+        .yesterday()?
+        .to_string();
     let chart = CHART.map(
         |(code, account_type, name)| json!({ "code": code, "account_type": account_type, "name": name }),
     );
@@ -80,7 +94,8 @@ pub(super) fn book(client: &AdminClient, mapping: &Mapping, opened_at: Timestamp
         Ok(())
     };
     let opening_day = jiff::Timestamp::from_nanosecond(opened_at.0.into())?
-        .strftime("%F")
+        .to_zoned(TimeZone::UTC)
+        .date()
         .to_string();
     for (currency, name, amount) in OPENING_FUNDS {
         let currency = mapping
@@ -101,28 +116,41 @@ pub(super) fn book(client: &AdminClient, mapping: &Mapping, opened_at: Timestamp
             Some(&opening_day),
         )?;
         if name == "TARGET-EUR" {
-            post(
-                EURO_LEDGER,
-                [clearing, own(INTEREST)],
-                2_583_340,
-                "Interest on reserves",
-                None,
-            )?;
-            post(
-                EURO_LEDGER,
-                [clearing, own(FEES)],
-                1_426_015,
-                "Card scheme settlement",
-                None,
-            )?;
-            post(
-                EURO_LEDGER,
-                [own(SALARIES), clearing],
-                2_840_000,
-                "Staff salaries",
-                None,
-            )?;
+            for date in [None, Some(&*month_end)] {
+                post(
+                    EURO_LEDGER,
+                    [clearing, own(INTEREST)],
+                    2_583_340,
+                    "Interest on reserves",
+                    date,
+                )?;
+                post(
+                    EURO_LEDGER,
+                    [clearing, own(FEES)],
+                    if date.is_some() { 1_318_460 } else { 1_426_015 },
+                    "Card scheme settlement",
+                    date,
+                )?;
+                post(
+                    EURO_LEDGER,
+                    [own(SALARIES), clearing],
+                    2_840_000,
+                    "Staff salaries",
+                    date,
+                )?;
+            }
         }
     }
-    Ok(())
+    close(client, &month_end)
+}
+
+fn close(client: &AdminClient, month_end: &str) -> Result<()> {
+    client.put(
+        "/v1/accounting-settings",
+        &json!({ "first_month": 1, "reporting_currency": "EUR", "bank_name": "Demo Bank" }),
+    )?;
+    let rates = RATES.map(|(currency, rate)| json!({ "currency": currency, "day": month_end, "rate": rate }));
+    client.post("/v1/exchange-rates", &json!({ "rates": rates }))?;
+    let (month, _) = month_end.rsplit_once('-').unwrap_or_default();
+    client.post("/v1/periods", &json!({ "through": month })).map(drop)
 }

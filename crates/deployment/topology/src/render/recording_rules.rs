@@ -85,7 +85,7 @@ pub const WRITE_OPERATIONS: [&str; 23] = [
 ];
 
 /// Operations that read ledger data.
-pub const READ_OPERATIONS: [&str; 41] = [
+pub const READ_OPERATIONS: [&str; 42] = [
     "GET /v1/reconciliations",
     "GET /v1/reconciliations/{id}",
     "GET /v1/reconciliations/{id}/balances",
@@ -120,6 +120,7 @@ pub const READ_OPERATIONS: [&str; 41] = [
     "POST /v1/transactions/preview",
     "LookupAccounts",
     "LookupTransfers",
+    "AccountingDates",
     "QueryAccounts",
     "QueryTransfers",
     "AccountBalance",
@@ -132,12 +133,14 @@ pub const READ_OPERATIONS: [&str; 41] = [
 /// Operations outside the SLOs: statements, payment files, their approval, and audit searches and exports, whose
 /// duration depends on their size; checkpoints and proofs, which wait for witnesses; health checks and metrics;
 /// the endless feed; and unknown paths.
-const EXCLUDED_OPERATIONS: [&str; 35] = [
+const EXCLUDED_OPERATIONS: [&str; 37] = [
     "GET /v1/accounts/{id}/statement",
     "GET /v1/accounts/twins",
     "GET /v1/financial-reports/{kind}",
     "GET /v1/periods/{cutoff}",
     "GET /v1/close-checklist",
+    "POST /v1/journal-files",
+    "POST /v1/journal-files/preview",
     "POST /v1/accounts/{id}/statement/receipt",
     "POST /v1/proposals/{id}/approval",
     "GET /v1/audit/records",

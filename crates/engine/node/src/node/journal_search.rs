@@ -7,6 +7,7 @@ use super::feed::BlockSources;
 use crate::ReadError;
 use crate::query_threads::{read_blocks, run_query};
 use boxed_async::boxed;
+use controls::{Action, NewProposal, PaymentApproval};
 use journal::{Block, Entry, Results};
 use ledger::{
     ActorId, CommandBody, CreateTransferResult, EncryptedMetadata, Height, TimestampNs, Transfer,
@@ -40,6 +41,8 @@ struct JournalSearch {
     cache: Arc<Mutex<SearchCache>>,
     /// Events read so far.
     events_read: usize,
+    /// Consecutive transfers are often in one block.
+    last_block: Option<Arc<Block>>,
 }
 
 impl Node {
@@ -88,6 +91,40 @@ impl Node {
         .await
     }
 
+    /// The ids of the transfers that were approved. Only shard 0 can read those of an old proposal.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    #[boxed]
+    pub async fn approved_transfers(&self, approval: PaymentApproval) -> Result<Vec<TransferId>, ReadError> {
+        let ids_of = |proposal: &NewProposal| {
+            Some(Vec::from_iter(
+                proposal.content.transfers()?.events.iter().map(|it| it.id),
+            ))
+        };
+        if let Some(stored) = self.controls().proposal(approval.proposal)
+            && let Some(ids) = ids_of(&stored.request).filter(|ids| ids.len() == stored.transfer_count)
+        {
+            return Ok(ids);
+        }
+        let mut search = self.start_search();
+        read_blocks(move || {
+            let height = search.height_at(approval.proposed_at)?;
+            let block = search.read_block(height)?;
+            let entry = block
+                .entries
+                .iter()
+                .find(|it| it.timestamp == approval.proposed_at);
+            if let Some(Command::Controls(command)) = entry.map(|it| &it.command)
+                && let Action::Propose(proposal) = &command.action
+            {
+                return Ok(ids_of(proposal).unwrap_or_default());
+            }
+            Err(ReadError::Unavailable)
+        })
+        .await
+    }
+
     /// The last block of this shard that begins at or before `at`, or the first block if there is none.
     ///
     /// # Errors
@@ -104,6 +141,7 @@ impl Node {
             head: *self.inner.shared.durable_height.borrow(),
             cache: self.inner.search_cache.clone(),
             events_read: 0,
+            last_block: None,
         }
     }
 }
@@ -114,7 +152,11 @@ impl JournalSearch {
     }
 
     fn read_block(&mut self, height: Height) -> Result<Arc<Block>, ReadError> {
+        if let Some(block) = self.last_block.as_ref().filter(|it| it.height == height) {
+            return Ok(block.clone());
+        }
         let block = self.sources.find(height)?.ok_or(ReadError::Unavailable)?;
+        self.last_block = Some(block.clone());
         let events: usize = block
             .entries
             .iter()
@@ -143,6 +185,15 @@ impl JournalSearch {
 
     /// The last block that begins at or before `at`, or the first block if there is none.
     fn height_at(&mut self, at: TimestampNs) -> Result<Height, ReadError> {
+        if let Some(block) = &self.last_block
+            && block.timestamp <= at
+            && block
+                .entries
+                .last()
+                .is_some_and(|it| at <= it.last_event_timestamp())
+        {
+            return Ok(block.height);
+        }
         let cache = self.lock_cache();
         let mut low = cache
             .heights

@@ -6,7 +6,7 @@ use crate::{LedgerView, ReadError};
 use boxed_async::boxed;
 use history::{Filter, Order};
 use ledger::{Account, Balances, EVENTS_PER_REQUEST_MAX, LedgerId, TimestampNs};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::ops::Range;
 
 /// A hash table may be half empty.
@@ -29,21 +29,32 @@ impl Node {
             ..Filter::default()
         };
         let earlier_totals = self.scan_history(move |reader| {
-            let mut changed = BTreeSet::<u32>::new();
-            let mut row_count = 0;
-            let mut has_more = later_rows.timestamp_max > cut;
-            while has_more && row_count < numbers.len() {
-                let page = reader.query_transfers(&later_rows)?;
-                let sides = page.items.iter().flat_map(|it| [it.row.debit.0, it.row.credit.0]);
-                changed.extend(sides.filter(|number| numbers.contains(number)));
-                row_count += page.items.len();
-                has_more = page.has_more;
-                later_rows.after = page.items.last().map(|it| it.number);
-            }
-            let changed: Vec<u32> = match has_more {
-                true => numbers.collect(),
-                false => changed.into_iter().collect(),
+            let edge = |order: Order| {
+                reader
+                    .query_transfers(&Filter {
+                        limit: 1,
+                        order,
+                        ..later_rows
+                    })
+                    .map(|page| page.items.first().map_or(0, |it| it.number.0))
             };
+            let mut has_more = later_rows.timestamp_max > cut;
+            let has_few = !has_more
+                || edge(Order::NewestFirst)?.saturating_sub(edge(Order::OldestFirst)?) < numbers.len() as u64;
+            let mut changed = Vec::new();
+            if has_few {
+                while has_more {
+                    let page = reader.query_transfers(&later_rows)?;
+                    let sides = page.items.iter().flat_map(|it| [it.row.debit.0, it.row.credit.0]);
+                    changed.extend(sides.filter(|number| numbers.contains(number)));
+                    has_more = page.has_more;
+                    later_rows.after = page.items.last().map(|it| it.number);
+                }
+                changed.sort_unstable();
+                changed.dedup();
+            } else {
+                changed.extend(numbers);
+            }
             match budget::reserve(changed.len() * TABLE_BYTES_PER_ACCOUNT) {
                 Ok(()) => reader.balances_at(&changed, cut).map(Ok),
                 Err(refusal) => Ok(Err(refusal)),

@@ -27,6 +27,7 @@ use auth::Permission;
 use auth::action::SpecialCredential;
 use auth::login::NewSession;
 use axum::http::header;
+use qrcodegen::{QrCode, QrCodeEcc};
 use requests::{Login, SetOwnLogin};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -123,6 +124,8 @@ pub(crate) struct BegunFactor {
     secret: String,
     /// The secret as an `otpauth://…` URI, to display as a QR code.
     link: String,
+    /// The link as a QR code: its rows, with `1` for a dark module.
+    qr_code: Vec<String>,
     /// Pass this to `setOwnLogin` within an hour, together with a code from the app.
     factor: String,
 }
@@ -130,7 +133,14 @@ pub(crate) struct BegunFactor {
 async fn begin_factor(state: ApiState, call: Call, input: Input) -> RestResult<BegunFactor> {
     params::parse_query(input.uri.query(), &[])?;
     let enrollment = state.gateway.begin_totp_enrollment(call.auth_request())?;
+    let code = QrCode::encode_text(&enrollment.otpauth_uri, QrCodeEcc::Medium).or(Err(ApiError::Internal))?;
+    let row = |y: i32| {
+        (0..code.size())
+            .map(|x| if code.get_module(x, y) { '1' } else { '0' })
+            .collect()
+    };
     json_response(&BegunFactor {
+        qr_code: (0..code.size()).map(row).collect(),
         secret: enrollment.secret,
         link: enrollment.otpauth_uri,
         factor: enrollment.encrypted_state,

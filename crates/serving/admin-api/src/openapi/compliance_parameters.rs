@@ -40,6 +40,8 @@ pub(super) fn all() -> Map<String, Value> {
         "FinancialPresentation": query("presentation", string_enum(&["cumulative", "fiscal"], "`fiscal` derives retained earnings and the year's result, leaves closing entries out of the statements, and nets no balances of opposite sign. Default: `cumulative`.")),
         "FinancialPrior": query("prior", boolean("Whether to add the prior period to a balance sheet or an income statement.")),
         "FinancialConsolidated": query("consolidated", boolean("Whether the balance sheet or income statement covers all ledgers, in the reporting currency. It is then fiscal.")),
+        "FinancialAuthor": query("author", boolean("Whether to look up who made and who approved each entry of a general ledger.")),
+        "JournalPreviewed": query("previewed", text("The `digest` of the preview. The file is refused if it now means anything else.")),
         "RateDay": query("day", text("Such as 2026-11-30. Default: the latest.")),
         "CloseThrough": through,
         "FinancialCode": query("code", int32(1, 65_535, "For `accounts`: only this account code.")),

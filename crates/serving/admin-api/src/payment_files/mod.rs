@@ -116,17 +116,10 @@ async fn set_mapping(
     json_response(&payment_mapping(stored.ok_or(ApiError::Internal)?))
 }
 
-/// Reads the file and the options that plans and uploads share.
-async fn read_upload(
-    state: &ApiState,
-    call: &Call,
-    [later, confirm]: [Option<&str>; 2],
-    mut input: Input<FileBody>,
-) -> Result<Upload, ApiError> {
-    let file = input.read_file(state, call).await?;
-    // The whole file is refused before any of it is booked or quoted in a report.
+/// Refuses a whole file before any of it is booked or quoted in a report.
+pub(crate) fn refuse_card_numbers(state: &ApiState, file: &[u8]) -> Result<(), ApiError> {
     if state.gateway.refuses_card_numbers() {
-        for (number, line) in (1..).zip(String::from_utf8_lossy(&file).lines()) {
+        for (number, line) in (1..).zip(String::from_utf8_lossy(file).lines()) {
             // After a comma, a number would be taken for the decimal places of an amount.
             if let Some(cell) = line.split(',').find(|cell| card_numbers::contains(cell)) {
                 state
@@ -135,6 +128,18 @@ async fn read_upload(
             }
         }
     }
+    Ok(())
+}
+
+/// Reads the file and the options that plans and uploads share.
+async fn read_upload(
+    state: &ApiState,
+    call: &Call,
+    [later, confirm]: [Option<&str>; 2],
+    mut input: Input<FileBody>,
+) -> Result<Upload, ApiError> {
+    let file = input.read_file(state, call).await?;
+    refuse_card_numbers(state, &file)?;
     let confirmation = confirm.map(str::parse).transpose();
     let confirmation = confirmation.map_err(|_| {
         ApiError::invalid_parameter(

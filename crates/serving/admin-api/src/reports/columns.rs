@@ -10,10 +10,11 @@ use api::service::state::ApiState;
 use api_types::reports::{ExchangeRate, FinancialReport, PriorPeriod, ReportKind, ReportSection};
 use api_types::values::{SignedDecimal, Uint64};
 use auth::{LedgerFigures, Movement, PROBE_LEDGER, ReportScope};
-use compliance::AccountingCalendar;
+use compliance::{AccountingCalendar, CodeTotals};
 use jiff::ToSpan;
 use ledger::{LedgerDescription, LedgerId, TimestampNs};
 use std::collections::BTreeMap;
+use tokio::sync::Mutex;
 
 /// The times after one, and up to another.
 #[derive(Clone, Copy)]
@@ -39,6 +40,8 @@ pub(super) struct Columns<'a> {
     kind: ReportKind,
     is_fiscal: bool,
     is_consolidated: bool,
+    /// What was read for the first column, by ledger. The prior period ends where that one begins.
+    known_totals: Mutex<BTreeMap<LedgerId, BTreeMap<TimestampNs, CodeTotals>>>,
     pub ledgers: Vec<LedgerDescription>,
     pub currency: String,
     pub scale: u8,
@@ -92,6 +95,7 @@ impl<'a> Columns<'a> {
             kind,
             is_fiscal,
             is_consolidated,
+            known_totals: Mutex::default(),
             ledgers,
             currency,
             scale,
@@ -150,12 +154,17 @@ impl<'a> Columns<'a> {
         })
     }
 
-    async fn figures(&self, ledger: LedgerId, cuts: Vec<TimestampNs>) -> Result<LedgerFigures, ApiError> {
+    async fn figures(&self, ledger: LedgerId, mut cuts: Vec<TimestampNs>) -> Result<LedgerFigures, ApiError> {
+        let mut known_totals = self.known_totals.lock().await;
+        let known = known_totals.entry(ledger).or_default();
+        cuts.retain(|it| !known.contains_key(it));
         let figures = self
             .state
             .gateway
             .ledger_figures(self.call.auth_request(), ledger, cuts);
-        let figures = figures.await?.into_inner();
+        let mut figures = figures.await?.into_inner();
+        known.append(&mut figures.totals);
+        figures.totals.clone_from(known);
         figures
             .totals
             .values()

@@ -2,6 +2,8 @@
 
 mod columns;
 mod fiscal;
+pub(crate) mod journal_files;
+mod lists;
 mod sections;
 pub(crate) mod settings;
 mod translation;
@@ -17,12 +19,11 @@ use api::rest::params;
 use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
-use api_types::reports::{FinancialReport, ReportEntry, ReportKind, ReportParty};
-use api_types::values::{Decimal, Uint64};
-use auth::{DatedEntry, Permission, ReportCursor, ReportScope, action};
+use api_types::reports::{FinancialReport, ReportKind};
+use api_types::values::Uint64;
+use auth::{Permission, ReportScope, action};
 use columns::{Columns, Span};
-use compliance::AccountingCalendar;
-use ledger::{AccountId, Code, LedgerId, TimestampNs};
+use ledger::{AccountId, Code, LedgerId};
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
@@ -30,31 +31,19 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Operation::new(Reader, Permission::ReadBooks, "getFinancialReport", "Get a balance sheet, an income statement, a trial balance, its accounts or the general ledger.")
             .with_targets(action::LEDGERS_AND_ACCOUNTS).equivalent_to(&action::TRIAL_BALANCE).long_running()
             .rest(RestBinding::new("GET", "/v1/financial-reports/{kind}")
-                .parameters(&["FinancialKind", "FinancialLedger", "StatementFrom", "StatementTo", "FinancialCode", "FinancialAccount", "CaseLimit", "ExportPage", "FinancialPresentation", "FinancialPrior", "FinancialConsolidated"]).error_statuses(&[404, 422]))
+                .parameters(&["FinancialKind", "FinancialLedger", "StatementFrom", "StatementTo", "FinancialCode", "FinancialAccount", "CaseLimit", "ExportPage", "FinancialPresentation", "FinancialPrior", "FinancialConsolidated", "FinancialAuthor"]).error_statuses(&[404, 422]))
             .handler(get_report),
     ]
 }
 
-fn parse_cursor(text: &str) -> Result<ReportCursor, ApiError> {
-    Ok(match text.strip_prefix("late") {
-        Some(position) => ReportCursor::Late(params::small_integer("page", position, u32::MAX)? as usize),
-        None => ReportCursor::After(TimestampNs(params::uint64("page", Some(text))?)),
-    })
-}
-
-fn cursor_text(cursor: ReportCursor) -> String {
-    match cursor {
-        ReportCursor::After(time) => time.0.to_string(),
-        ReportCursor::Late(position) => format!("late{position}"),
-    }
-}
-
 /// What a request asks for.
+#[derive(Clone, Copy)]
 struct Query {
     /// Its ledger is 0 in a consolidated report.
     scope: ReportScope,
     is_fiscal: bool,
     has_prior: bool,
+    has_authors: bool,
 }
 
 fn parse_query(state: &ApiState, kind: ReportKind, query: Option<&str>) -> Result<Query, ApiError> {
@@ -71,6 +60,7 @@ fn parse_query(state: &ApiState, kind: ReportKind, query: Option<&str>) -> Resul
             "presentation",
             "prior",
             "consolidated",
+            "author",
         ],
     )?;
     let [
@@ -84,13 +74,11 @@ fn parse_query(state: &ApiState, kind: ReportKind, query: Option<&str>) -> Resul
         presentation,
         prior,
         consolidated,
+        author,
     ] = params::present(&values);
-    let is_on = |name: &'static str, value: Option<&str>| match value {
-        None | Some("false") => Ok(false),
-        Some("true") => Ok(true),
-        Some(_) => Err(ApiError::invalid_parameter(name, "must be true or false")),
-    };
-    let (has_prior, is_consolidated) = (is_on("prior", prior)?, is_on("consolidated", consolidated)?);
+    let has_prior = params::flag("prior", prior)?;
+    let is_consolidated = params::flag("consolidated", consolidated)?;
+    let has_authors = params::flag("author", author)?;
     let is_fiscal = match presentation {
         None => is_consolidated,
         Some("fiscal") => true,
@@ -111,6 +99,7 @@ fn parse_query(state: &ApiState, kind: ReportKind, query: Option<&str>) -> Resul
         ),
         ("account_id", account.is_some() && !is_list),
         ("page", page.is_some() && !is_list),
+        ("author", has_authors && kind != ReportKind::GeneralLedger),
         ("prior", has_prior && !kind.is_statement()),
         ("consolidated", is_consolidated && !kind.is_statement()),
         ("ledger", is_consolidated && ledger.is_some()),
@@ -138,22 +127,28 @@ fn parse_query(state: &ApiState, kind: ReportKind, query: Option<&str>) -> Resul
             .map(|id| params::parse_id("account_id", id).map(AccountId))
             .transpose()?,
         limit: params::count_parameter("limit", limit, [1, 100, 1_000])?,
-        cursor: page.map(parse_cursor).transpose()?,
+        cursor: page
+            .map(|it| lists::parse_cursor(it, is_fiscal && kind == ReportKind::GeneralLedger))
+            .transpose()?,
+        before_year: None,
     };
     Ok(Query {
         scope,
         is_fiscal,
         has_prior,
+        has_authors,
     })
 }
 
 async fn get_report(state: ApiState, call: Call, input: Input) -> RestResult<FinancialReport> {
     let kind = ReportKind::from_name(&input.path_value).ok_or(ApiError::NotFound("report"))?;
+    let query = parse_query(&state, kind, input.uri.query())?;
     let Query {
         scope,
         is_fiscal,
         has_prior,
-    } = parse_query(&state, kind, input.uri.query())?;
+        ..
+    } = query;
     let (gateway, request) = (&state.gateway, call.auth_request());
     let calendar = gateway.accounting_calendar()?;
     let columns = Box::pin(Columns::new(&state, &call, &calendar, kind, &scope, is_fiscal)).await?;
@@ -185,7 +180,7 @@ async fn get_report(state: ApiState, call: Call, input: Input) -> RestResult<Fin
     };
     match kind {
         ReportKind::Accounts | ReportKind::GeneralLedger => {
-            Box::pin(fill_list(&state, &call, &calendar, kind, scope, &mut report)).await?
+            Box::pin(lists::fill(&state, &call, &calendar, kind, query, &mut report)).await?
         }
         _ => {
             let span = Span {
@@ -196,63 +191,4 @@ async fn get_report(state: ApiState, call: Call, input: Input) -> RestResult<Fin
         }
     }
     json_response(&report)
-}
-
-async fn fill_list(
-    state: &ApiState,
-    call: &Call,
-    calendar: &AccountingCalendar,
-    kind: ReportKind,
-    scope: ReportScope,
-    report: &mut FinancialReport,
-) -> Result<(), ApiError> {
-    let (gateway, request) = (&state.gateway, call.auth_request());
-    if kind == ReportKind::GeneralLedger {
-        let page = gateway.report_entries(request, scope).await?.into_inner();
-        report.restricted = page.is_restricted;
-        report.next_page = page.next.map(cursor_text);
-        report.entries = page.items.iter().map(|it| entry_view(calendar, it)).collect();
-        if scope.account.is_none() || scope.cursor.is_some() {
-            return Ok(());
-        }
-    }
-    let page = gateway.account_movements(request, scope).await?;
-    report.restricted |= page.is_restricted;
-    report.next_page = report.next_page.take().or(page.next.map(cursor_text));
-    let chart = calendar.compliance().chart_at(scope.to.0);
-    let lines = sections::classify(kind, chart, &page.items)?;
-    (report.sections, report.result) = sections::group(kind, chart, &lines, report.restricted);
-    Ok(())
-}
-
-fn entry_view(calendar: &AccountingCalendar, entry: &DatedEntry) -> ReportEntry {
-    let (transfer, facts) = (&entry.row.transfer, entry.row.facts.as_deref());
-    let party = |id: AccountId, code: Option<u16>, party: Option<&auth::Party>| ReportParty {
-        account_id: Decimal(id.0),
-        code: code.map(u32::from),
-        name: party.and_then(|it| it.name.clone()).unwrap_or_default(),
-    };
-    let names = facts.map(|it| match it.is_pooled {
-        true => it.holders.each_ref(),
-        false => [&it.debtor, &it.creditor],
-    });
-    let [debit_code, credit_code] = entry.codes;
-    ReportEntry {
-        transfer_id: Decimal(transfer.id.0),
-        timestamp: Uint64(transfer.timestamp.0),
-        accounting_time: Uint64(entry.accounting_time.0),
-        accounting_date: calendar.day_at(entry.accounting_time).to_string(),
-        debit: party(
-            transfer.debit_account_id,
-            debit_code,
-            names.map(|[debit, _]| debit),
-        ),
-        credit: party(
-            transfer.credit_account_id,
-            credit_code,
-            names.map(|[_, credit]| credit),
-        ),
-        amount: Decimal(transfer.amount.0),
-        description: facts.and_then(|it| it.description.clone()).unwrap_or_default(),
-    }
 }

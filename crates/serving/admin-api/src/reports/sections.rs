@@ -53,7 +53,7 @@ pub(super) fn type_of(chart: &[ChartEntry], code: u16) -> &str {
     entry_of(chart, code).map_or(UNCLASSIFIED, |it| &it.account_type)
 }
 
-fn signed(value: i128) -> SignedDecimal {
+pub(super) fn signed(value: i128) -> SignedDecimal {
     SignedDecimal(SignedAmount {
         is_negative: value < 0,
         magnitude: value.unsigned_abs(),

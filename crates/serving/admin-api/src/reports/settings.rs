@@ -18,9 +18,9 @@ use auth::{Permission, action};
 use controls::compliance::{self as stored, ChartEntry, ComplianceSetting};
 use jiff::civil::Date;
 use ledger::TimestampNs;
+use payments::accounting_files::CHART_CODES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 
-const CHART_ENTRIES_MAX: usize = 1_000;
 const RATES_PER_REQUEST_MAX: usize = 1_000;
 const CURRENCY_FORMAT: &str = "must be a currency code such as EUR";
 
@@ -80,10 +80,10 @@ async fn set_chart(
 ) -> RestResult<ChartOfAccounts> {
     let body: ChartOfAccounts = input.read(&state, &call).await?.parse()?;
     state.gateway.require_all_books(call.auth_request())?;
-    if body.accounts.len() > CHART_ENTRIES_MAX {
+    if body.accounts.len() > CHART_CODES_MAX {
         return Err(invalid_field(
             "accounts",
-            format!("must have at most {CHART_ENTRIES_MAX} items"),
+            format!("must have at most {CHART_CODES_MAX} items"),
         ));
     }
     let has_two_sides = |it: &ChartAccount| matches!(it.account_type.as_str(), "asset" | "liability");

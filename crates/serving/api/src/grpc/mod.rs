@@ -194,6 +194,14 @@ impl Ledger for Service {
         .await
     }
 
+    async fn accounting_dates(
+        &self,
+        request: Request<v1::LookupRequest>,
+    ) -> GrpcResult<v1::AccountingDatesReply> {
+        self.handle(request, |call, request| self.read_accounting_dates(call, request))
+            .await
+    }
+
     async fn cancel_transfers(
         &self,
         request: Request<v1::CancelTransfersRequest>,

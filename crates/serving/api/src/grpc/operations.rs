@@ -1,6 +1,6 @@
 //! The operations that exist only in gRPC. The others are declared beside their REST handlers.
 
-use crate::operations::RequiredNode::{AnyNode, Writer};
+use crate::operations::RequiredNode::{AnyNode, Reader, Writer};
 use crate::operations::{Operation, RequiredShard};
 use auth::{Permission, action};
 
@@ -10,6 +10,9 @@ pub(crate) fn all() -> Vec<Operation> {
         Operation::new(Writer, Permission::Post, "lockImports", "Acquire, renew or release the locks that prevent two imports from making the same payments.")
             .with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
             .grpc("LockImports"),
+        Operation::new(Reader, Permission::ReadBooks, "accountingDates", "Get the day on which each transfer counts in the financial reports.")
+            .with_targets(action::TRANSFERS).equivalent_to(&action::LOOKUP_TRANSFERS)
+            .grpc("AccountingDates"),
         // A stream may also create accounts and describe ledgers. Each request in it needs the same permission as
         // the standalone operation.
         Operation::from_action(Writer, action::SUBMIT, "Create accounts and transfers, with any number of requests in flight.")

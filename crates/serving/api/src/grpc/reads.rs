@@ -42,6 +42,26 @@ impl Service {
         )
     }
 
+    pub(super) async fn read_accounting_dates(
+        &self,
+        call: Call,
+        request: Request<v1::LookupRequest>,
+    ) -> Result<v1::AccountingDatesReply, ApiError> {
+        let ids = transfer_ids(request.get_ref())?;
+        let days = self
+            .state
+            .gateway
+            .accounting_dates(call.auth_request(), ids)
+            .await?;
+        let dates = days.iter().map(|(id, day)| v1::AccountingDate {
+            transfer_id: Some(id.0.into()),
+            day: day.to_string(),
+        });
+        Ok(v1::AccountingDatesReply {
+            dates: dates.collect(),
+        })
+    }
+
     pub(super) async fn find_accounts(
         &self,
         call: Call,

@@ -102,6 +102,9 @@ fn parse_query(query: QueryPayments) -> Result<PaymentQuery, ApiError> {
     if let Some(reference) = &query.reference {
         check_reference(reference).map_err(|detail| invalid("reference", detail))?;
     }
+    if let Some(text) = &query.text {
+        check_reference(text).map_err(|detail| invalid("text", detail))?;
+    }
     let limit = query.limit.unwrap_or(LIMIT_DEFAULT);
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(invalid("limit", &format!("must be from 1 to {LIMIT_MAX}")));
@@ -134,6 +137,7 @@ fn parse_query(query: QueryPayments) -> Result<PaymentQuery, ApiError> {
         .map(|token| page::parse_continuation(&token, Kind::Transfers));
     Ok(PaymentQuery {
         reference: query.reference,
+        text: query.text,
         ledger: LedgerId(query.ledger.unwrap_or(0)),
         times: earliest..=latest,
         amounts,

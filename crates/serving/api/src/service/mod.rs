@@ -20,7 +20,7 @@ mod peer_connector;
 pub mod read_balancing;
 pub mod readiness;
 pub(crate) mod receive;
-pub(crate) mod reference;
+pub mod reference;
 pub mod region_map;
 pub mod role_conflicts;
 pub mod settings;

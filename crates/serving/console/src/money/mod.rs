@@ -49,6 +49,11 @@ pub(crate) const NAVIGATION: &[NavItem] = &[
         operation: "getFinancialReport",
     },
     NavItem {
+        label: "journal",
+        href: "/console/journal",
+        operation: "createTransaction",
+    },
+    NavItem {
         label: "trial-balance",
         href: "/console/trial-balance",
         operation: "trialBalance",

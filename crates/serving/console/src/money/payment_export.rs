@@ -15,7 +15,7 @@ use std::io;
 use table_export::{Cell, Format, TableWriter};
 
 /// The message key and the width of each column.
-const COLUMNS: [(&str, u8); 13] = [
+const COLUMNS: [(&str, u8); 14] = [
     ("money-time", 26),
     ("payments-entry-type", 14),
     ("amount", 16),
@@ -29,6 +29,7 @@ const COLUMNS: [(&str, u8); 13] = [
     ("money-description", 36),
     ("money-id", 42),
     ("payments-first-id", 42),
+    ("financial-date", 16),
 ];
 
 struct Export {
@@ -41,7 +42,7 @@ struct Export {
 }
 
 impl Export {
-    fn cells(&self, payment: &Payment, row: &StoredTransfer) -> [Cell; 13] {
+    fn cells(&self, payment: &Payment, row: &StoredTransfer) -> [Cell; 14] {
         let v = &self.v;
         let payer = row.facts.debtor.clone().unwrap_or_default();
         let payee = row.facts.creditor.clone().unwrap_or_default();
@@ -67,6 +68,7 @@ impl Export {
             Cell::Text(row.facts.description.clone().unwrap_or_default()),
             Cell::text(row.id),
             Cell::text(payment.legs.first().unwrap_or(row).id),
+            row.facts.accounting_date.clone().map_or(Cell::EMPTY, Cell::Date),
         ]
     }
 }

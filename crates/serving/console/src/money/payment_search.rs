@@ -36,6 +36,7 @@ pub(super) fn filter_form(v: &Visitor, directory: &Directory, form: &Params) -> 
         form.card.form-card method="post" action=(PATH) {
             div.grid {
                 (field("reference", t!(v, "money-reference")))
+                (field("text", t!(v, "payments-text")))
                 (field("day", t!(v, "payments-day")).kind("date"))
                 (field("last_day", t!(v, "payments-last-day")).kind("date"))
                 (field("state", t!(v, "compliance-status")).options(any().chain(states)))
@@ -104,6 +105,7 @@ fn parse_query(v: &Visitor, directory: &Directory, form: &Params) -> Result<Quer
     let amount_min = sum("amount")?;
     let query = QueryPayments {
         reference: form.given("reference").map(str::to_owned),
+        text: form.given("text").map(str::to_owned),
         ledger,
         timestamp_min: first.map(valid).transpose()?,
         timestamp_max: last.map(valid).transpose()?,

@@ -4,6 +4,7 @@
 use crate::problem::Problem;
 use crate::visitor::Visitor;
 use api_types::accounts::{AccountPage, SearchAccounts, StoredAccount};
+use api_types::queries::Query;
 
 const CHOICES_MAX: u32 = 10;
 
@@ -38,6 +39,40 @@ pub(crate) async fn resolve(v: &Visitor, text: &str, ledger: Option<u32>) -> Res
         1 => Resolution::Selected(Box::new(exact.remove(0))),
         _ => Resolution::Choices(exact),
     })
+}
+
+/// Also accepts the code of a single open account. `ledger` excludes all other currencies.
+pub(crate) async fn resolve_with_codes(
+    v: &Visitor,
+    text: &str,
+    ledger: Option<u32>,
+) -> Result<Resolution, Problem> {
+    let is_in_ledger = |it: &StoredAccount| ledger.is_none_or(|ledger| it.ledger == ledger);
+    let Ok(code @ 1..) = text.parse::<u16>() else {
+        return Ok(match resolve(v, text, ledger).await? {
+            Resolution::Selected(account) if !is_in_ledger(&account) => Resolution::Choices(Vec::new()),
+            resolution => resolution,
+        });
+    };
+    let query = Query {
+        ledger,
+        code: Some(code),
+        limit: Some(CHOICES_MAX),
+        ..Query::default()
+    };
+    let AccountPage {
+        mut accounts,
+        next_page,
+        ..
+    } = v.query_as("/v1/accounts/query", &query).await?;
+    accounts.retain(|it| !it.has_flag("closed"));
+    let mut others = search(v, text, true).await?.accounts;
+    others.retain(|it| is_in_ledger(it) && it.code != code);
+    if accounts.len() == 1 && next_page.is_none() && others.is_empty() {
+        return Ok(Resolution::Selected(Box::new(accounts.remove(0))));
+    }
+    accounts.append(&mut others);
+    Ok(Resolution::Choices(accounts))
 }
 
 /// During a rolling update, the writer may lack the exact search. Then only an id selects an account.

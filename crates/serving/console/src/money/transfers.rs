@@ -220,7 +220,10 @@ pub(super) fn metadata_details(v: &Visitor, metadata: &Option<Value>, withheld: 
 pub(super) fn time_link(v: &Visitor, row: &StoredTransfer) -> Markup {
     let is_expiry = Effect::of(row) == Effect::Expired && row.pending_id.0 != 0;
     let id = if is_expiry { row.pending_id } else { row.id };
-    html! { a href={ "/console/transfers/" (id) } { (v.time(row.timestamp)) } }
+    html! {
+        a href={ "/console/transfers/" (id) } { (v.time(row.timestamp)) }
+        @if let Some(day) = &row.facts.accounting_date { div.muted { (t!(v, "financial-date")) ": " (v.day(day)) } }
+    }
 }
 
 /// The other side of a transfer. A pooled one has only the party that its text states.

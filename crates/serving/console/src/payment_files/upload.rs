@@ -14,22 +14,11 @@ use api_types::payment_files::{FilePayment, FilePaymentOutcome, PaymentFileOutco
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use data_encoding::BASE64;
 use maud::{Markup, html};
 use serde_json::Value;
 
 /// A plan shows this many payments that need attention, and this many others.
 const ROWS_MAX: usize = 100;
-
-/// Reads a form that has a chosen file, or the file of a plan in its field `content`.
-async fn read_form(request: Request) -> Result<Upload, Problem> {
-    let mut form = Upload::read(request).await?;
-    if !form.fields.get("content").is_empty() {
-        let decoded = BASE64.decode(form.fields.get("content").as_bytes());
-        form.file = decoded.or(Err(Problem::from_status(StatusCode::BAD_REQUEST)))?;
-    }
-    Ok(form)
-}
 
 /// Posts the file with the numbers of the suspected duplicates to pay, and the plan's confirmation code.
 async fn send(v: &Visitor, form: &Upload, path: &str) -> Result<Value, Problem> {
@@ -87,7 +76,7 @@ async fn failure(v: &Visitor, problem: Problem) -> PageResult {
 
 pub(super) async fn plan(v: Visitor, request: Request) -> PageResult {
     let planned = async {
-        let form = read_form(request).await?;
+        let form = Upload::read_or_carried(request).await?;
         Ok((parse(send(&v, &form, "/v1/payment-files/plan").await?)?, form))
     };
     match planned.await {
@@ -98,7 +87,7 @@ pub(super) async fn plan(v: Visitor, request: Request) -> PageResult {
 
 pub(super) async fn pay(v: Visitor, request: Request) -> PageResult {
     let paid = async {
-        let response = send(&v, &read_form(request).await?, "/v1/payment-files").await?;
+        let response = send(&v, &Upload::read_or_carried(request).await?, "/v1/payment-files").await?;
         let outcome: PaymentFileOutcome = parse_outcome(response)?;
         outcome.receipt_id.ok_or_else(Problem::unreadable_outcome)
     };
@@ -154,7 +143,7 @@ fn plan_page(v: &Visitor, form: &Upload, plan: &PaymentFileOutcome) -> Markup {
         (plan_section(v, &t!(v, "files-payments"), html! {}, &others))
         (ui::hidden("later", form.fields.get("later")))
         (ui::hidden("code", &plan.confirmation_code))
-        (ui::hidden("content", &BASE64.encode(&form.file)))
+        (form.carried())
     };
     multipart::form(v, PATH, fields)
 }

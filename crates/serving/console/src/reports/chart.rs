@@ -1,15 +1,23 @@
-//! The chart of accounts, which the console edits one code at a time.
+//! The chart of accounts, which the console edits one code at a time or replaces with a CSV file.
 
+use super::document;
 use crate::layout::{PageResult, redirect};
+use crate::multipart::{self, Upload};
 use crate::params::{Params, url};
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
 use api_types::reports::{ACCOUNT_TYPES, ChartAccount, ChartOfAccounts};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use maud::{Markup, html};
+use report_tables::files;
+use table_export::{Format, TableWriter};
 
 pub(super) const PATH: &str = "/console/reports/chart";
+pub(super) const FILE_PATH: &str = "/console/reports/chart.csv";
+/// The file is read on the thread that serves requests.
+const FILE_BYTES_MAX: usize = 1 << 20;
 const API: &str = "/v1/chart-of-accounts";
 
 pub(super) async fn show(v: Visitor, params: Params) -> PageResult {
@@ -35,11 +43,60 @@ pub(super) async fn save(v: Visitor, form: Params) -> PageResult {
                 .map(|it| it.parse().unwrap_or_default()),
         });
     }
-    match v.put(API, &chart).await {
+    replace(&v, &form, &chart).await
+}
+
+pub(super) async fn download(v: Visitor) -> PageResult {
+    let format = document::file_format(&v, "excel-csv").unwrap_or(Format::Csv);
+    let mut writer = TableWriter::new(format, &[]);
+    document::write(&mut writer, &files::chart_rows(&v.get_as(API).await?))?;
+    Ok(document::attachment("chart", format, writer.finish().into()))
+}
+
+/// Previews a chosen file, and stores one that a preview has carried.
+pub(super) async fn upload(v: Visitor, request: Request) -> PageResult {
+    v.require("setChartOfAccounts")?;
+    let form = Upload::read_or_carried(request).await?;
+    let chart = match payments::accounting_files::decode(&form.file, FILE_BYTES_MAX)
+        .and_then(|text| files::read_chart(&text))
+    {
+        Ok(chart) => chart,
+        Err(error) => {
+            let notice = ui::notice(Tone::Bad, html! { span lang="en" { (error.to_string()) } });
+            return Ok((
+                StatusCode::UNPROCESSABLE_ENTITY,
+                page(&v, &form.fields, notice).await?,
+            )
+                .into_response());
+        }
+    };
+    if form.fields.given("content").is_some() {
+        return replace(&v, &form.fields, &chart).await;
+    }
+    let stored = v.get_as(API).await?;
+    let changes = files::chart_changes(&stored, &chart, &|key| v.language.translate(key, None));
+    if changes.len() == 1 {
+        return page(
+            &v,
+            &form.fields,
+            ui::notice(Tone::Neutral, t!(v, "financial-chart-unchanged")),
+        )
+        .await;
+    }
+    let fields = html! {
+        (form.carried())
+        (ui::card(&t!(v, "confirm-title"), document::tables(&v, &changes, |_| None)))
+        p.actions { button.primary { (t!(v, "confirm")) } a.button href=(PATH) { (t!(v, "files-back")) } }
+    };
+    Ok(v.page(&t!(v, "financial-chart"), multipart::form(&v, FILE_PATH, fields)))
+}
+
+async fn replace(v: &Visitor, form: &Params, chart: &ChartOfAccounts) -> PageResult {
+    match v.put(API, chart).await {
         Ok(_) => Ok(redirect(PATH)),
         Err(problem) => Ok((
             problem.status,
-            page(&v, &form, ui::problem_notice(&v, &problem)).await?,
+            page(v, form, ui::problem_notice(v, &problem)).await?,
         )
             .into_response()),
     }
@@ -88,7 +145,10 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
         (notice)
         p.actions { a.button href=(super::PATH) { (label("reports")) } }
         p { (label("chart-hint")) }
-        @if v.can("setChartOfAccounts") { section.card { (ui::form(v, PATH, fields)) } }
+        @if v.can("setChartOfAccounts") {
+            section.card { (ui::form(v, PATH, fields)) }
+            (document::upload_card(v, FILE_PATH, label("chart-file-hint"), html! { a.button href=(FILE_PATH) { (label("chart-download")) } }))
+        }
         @if !chart.accounts.is_empty() { section.card { (ui::table(&title, head, rows)) } }
     };
     Ok(v.page(&title, content))

@@ -49,6 +49,18 @@ pub(super) fn attachment(name: &str, format: Format, body: Body) -> Response {
     (headers, body).into_response()
 }
 
+/// The card in which the visitor chooses a CSV file to preview.
+pub(super) fn upload_card(v: &Visitor, action: &str, hint: String, download: Markup) -> Markup {
+    let fields = html! {
+        (ui::Field::new("file", t!(v, "files-file"), "").kind("file").hint(hint).required())
+        p.actions { button { (t!(v, "preview")) } (download) }
+    };
+    ui::card(
+        &t!(v, "journal-upload"),
+        crate::multipart::form(v, action, fields),
+    )
+}
+
 pub(super) fn printable(v: &Visitor, title: &str, rows: &[Row]) -> PageResult {
     if rows.len() > PRINTED_ROWS_MAX {
         return Err(too_long());

@@ -2,6 +2,7 @@
 
 mod chart;
 mod document;
+mod journal;
 mod settings;
 pub(crate) mod statement;
 
@@ -31,6 +32,9 @@ pub(crate) fn routes() -> Router {
     Router::new()
         .route(PATH, get(show))
         .route(chart::PATH, get(chart::show).merge(post(chart::save)))
+        .route(chart::FILE_PATH, get(chart::download).merge(post(chart::upload)))
+        .route(journal::PATH, get(journal::show).merge(post(journal::upload)))
+        .route(journal::SAMPLE_PATH, get(journal::sample))
         .route(settings::PATH, get(settings::show).merge(post(settings::save)))
 }
 
@@ -59,6 +63,7 @@ impl Pages {
         });
         query.push(("presentation", "fiscal"));
         query.extend(self.kind.is_statement().then_some(("prior", "true")));
+        query.extend((self.kind == ReportKind::GeneralLedger).then_some(("author", "true")));
         if self.kind != ReportKind::BalanceSheet {
             query.push(("from", self.params.get("from")));
         }
@@ -73,6 +78,7 @@ impl Pages {
             report: &report,
             translate: &|key| language.translate(key, None),
             has_ids: self.has_ids,
+            has_balance: self.params.given("account_id").is_some(),
         };
         match self.is_restricted.replace(report.restricted) {
             None => Ok(layout.first_rows()),
@@ -220,7 +226,9 @@ async fn show(v: Visitor, mut params: Params) -> PageResult {
             &[("account_id", &id.to_string())],
         )),
         RowKind::Transfer(id) => Some(format!("/console/transfers/{id}")),
-        RowKind::Note | RowKind::Header | RowKind::Summary | RowKind::Derived => None,
+        RowKind::Note | RowKind::Header | RowKind::Summary | RowKind::Derived | RowKind::Transaction(_) => {
+            None
+        }
     };
     let page_link = |page: &str| {
         link(
@@ -261,7 +269,7 @@ fn filters(v: &Visitor, kind: ReportKind, params: &Params, ledgers: &[Ledger]) -
             }
             @if v.can("getChartOfAccounts") { a.button href=(chart::PATH) { (t!(v, "financial-chart")) } }
             @if v.can("getAccountingSettings") { a.button href=(settings::PATH) { (t!(v, "financial-settings")) } }
-            @if v.can("createTransaction") { a.button href="/console/transfers/new-transaction" { (t!(v, "financial-journal-entry")) } }
+            @if v.can("createTransaction") { a.button href=(journal::FORM_PATH) { (t!(v, "financial-journal-entry")) } }
         }
         section.card {
             form.fields action=(PATH) {

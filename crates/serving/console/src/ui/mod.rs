@@ -127,7 +127,9 @@ fn explanation(v: &Visitor, problem: &Problem) -> Markup {
     if let Some(proposal) = problem.proposal() {
         return controls::waiting(v, proposal);
     }
-    let has_detail = !problem.code().is_empty() && problem.document["result"].is_null();
+    let has_detail = !problem.code().is_empty()
+        && problem.document["result"].is_null()
+        && problem.document["pointer"] != "/accounting_date";
     html! {
         p { strong { (problem.message(v.language)) } }
         @if has_detail { p.muted lang="en" { (problem.code()) ": " (problem.document.text("detail")) } }

@@ -1,5 +1,6 @@
 //! Gives new transfers their accounting date. `controls::accounting_dates` describes its stored form.
 
+use super::Filtered;
 use crate::action::CLOSE_PERIOD;
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
@@ -38,6 +39,29 @@ impl Gateway {
             self.node.controls(),
             self.time_zone()?.zone,
         ))
+    }
+
+    /// The day on which each readable transfer counts in the reports.
+    #[boxed]
+    pub async fn accounting_dates(
+        &self,
+        request: Request<'_>,
+        ids: Vec<TransferId>,
+    ) -> Result<Filtered<Vec<(TransferId, Date)>>, AuthError> {
+        let (mut books, mut days) = (self.dated_books()?, Vec::new());
+        for row in &self.lookup_transfers(request, ids).await?.items {
+            let transfer = &row.transfer;
+            self.await_read(
+                request.deadline,
+                books.load(transfer.timestamp, transfer.timestamp),
+            )
+            .await?;
+            days.push((
+                transfer.id,
+                books.calendar.day_at(books.accounting_time(transfer)),
+            ));
+        }
+        Ok(Filtered(days))
     }
 
     /// Gives a new transaction its accounting date.

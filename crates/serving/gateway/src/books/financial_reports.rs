@@ -1,28 +1,25 @@
-//! The figures of the financial reports: posted totals and entries by accounting time. Each read obeys the policies of
+//! The figures of the financial reports: posted totals by accounting time. Each read obeys the policies of
 //! the operation that otherwise shows the same data.
 
 use super::accounts::account_ids;
 use super::read_filter::ReadFilter;
-use super::{Filtered, Page, PageToken, VisibleTransfer};
-use crate::action::{
-    GET_ACCOUNT_BALANCE, GET_ACCOUNT_TRANSFERS, LOOKUP_ACCOUNTS, QUERY_ACCOUNTS, QUERY_TRANSFERS,
-};
+use super::{Filtered, Page, PageToken};
+use crate::action::{GET_ACCOUNT_BALANCE, LOOKUP_ACCOUNTS, QUERY_ACCOUNTS};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
 use compliance::{CodeTotals, DatedBooks, Posted, sum_by_code};
 use controls::compliance::Period;
 use evidence::record::SubjectKind;
 use history::{Filter, Order};
-use ledger::{
-    AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId, TimestampNs, Transfer,
-    TransferFlags,
-};
-use node::{AccountEntryFilter, ReadError};
-use payment_view::Completeness;
+use ledger::{Account, AccountId, Code, LedgerDescription, LedgerId, TimestampNs, Transfer, TransferFlags};
+use node::ReadError;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Before this rules version, another shard may run a release that cannot list its late copies.
 const SHARDED_REPORTS_SINCE: u32 = 9;
+
+/// A page of accounts ends after this many readable ones, even if too few of them had entries.
+const ACCOUNTS_PER_PAGE_MAX: usize = 5_000;
 
 /// What a report covers. `from` and `to` are inclusive, and `from` is at least 1.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +33,8 @@ pub struct ReportScope {
     pub account: Option<AccountId>,
     pub limit: u32,
     pub cursor: Option<ReportCursor>,
+    /// In the fiscal presentation: the last time before the year, at which income and expense accounts start at zero.
+    pub before_year: Option<TimestampNs>,
 }
 
 /// Where a list continues.
@@ -44,6 +43,8 @@ pub enum ReportCursor {
     After(TimestampNs),
     /// A position among the readable entries that were booked after the period.
     Late(usize),
+    /// In date order: an accounting time, and how many of its readable entries were listed.
+    At(TimestampNs, usize),
 }
 
 /// The totals of one ledger at the times that a report needs.
@@ -79,19 +80,23 @@ pub struct Movement {
 }
 
 #[derive(Debug)]
-pub struct DatedEntry {
-    pub row: VisibleTransfer,
-    pub accounting_time: TimestampNs,
-    /// Of the debited and the credited account, if the caller may read them.
-    pub codes: [Option<u16>; 2],
-}
-
-#[derive(Debug)]
 pub struct ReportPage<T> {
     pub items: Vec<T>,
     pub next: Option<ReportCursor>,
     /// Whether a policy may have hidden some.
     pub is_restricted: bool,
+}
+
+impl Movement {
+    fn is_zero(&self) -> bool {
+        self.opening == self.closing && self.opening.debits == self.opening.credits
+    }
+}
+
+/// A time, and for each account the transfers that count by then although its stored totals get them later.
+struct Cut {
+    time: TimestampNs,
+    late: HashMap<AccountId, Vec<Transfer>>,
 }
 
 impl ReportScope {
@@ -101,7 +106,7 @@ impl ReportScope {
         TimestampNs(self.from.0 - 1)
     }
 
-    fn query(&self) -> Filter {
+    pub(super) fn query(&self) -> Filter {
         let mut query = Filter {
             ledger: self.ledger,
             limit: self.limit,
@@ -115,13 +120,16 @@ impl ReportScope {
     }
 }
 
-fn is_posted(transfer: &Transfer) -> bool {
+pub(super) fn is_posted(transfer: &Transfer) -> bool {
     !transfer
         .flags
         .intersects(TransferFlags::PENDING | TransferFlags::VOID_PENDING_TRANSFER)
 }
 
-fn cursor_after<T>(page: &Page<T>, timestamp_of: impl Fn(&T) -> TimestampNs) -> Option<ReportCursor> {
+pub(super) fn cursor_after<T>(
+    page: &Page<T>,
+    timestamp_of: impl Fn(&T) -> TimestampNs,
+) -> Option<ReportCursor> {
     page.next
         .and(page.items.last())
         .map(timestamp_of)
@@ -144,7 +152,11 @@ impl Gateway {
         Ok(description.unwrap_or_default())
     }
 
-    fn report_filter(&self, request: Request<'_>, ledger: LedgerId) -> Result<ReadFilter, AuthError> {
+    pub(super) fn report_filter(
+        &self,
+        request: Request<'_>,
+        ledger: LedgerId,
+    ) -> Result<ReadFilter, AuthError> {
         self.note_read_ledgers(request.caller, [ledger]);
         if !self.read_filter(request, None)?.shows_ledger(ledger) {
             return Err(AuthError::NotAllowed(request.action.name));
@@ -160,7 +172,7 @@ impl Gateway {
         Ok(())
     }
 
-    fn dated_books(&self) -> Result<DatedBooks<'_>, AuthError> {
+    pub(super) fn dated_books(&self) -> Result<DatedBooks<'_>, AuthError> {
         Ok(self.compliance.dated_books(self.accounting_calendar()?))
     }
 
@@ -281,7 +293,7 @@ impl Gateway {
     }
 
     /// For each account, the transfers that count at `cut` although its stored totals get them later.
-    async fn late_entries(
+    pub(super) async fn late_entries(
         &self,
         ledger: LedgerId,
         cut: TimestampNs,
@@ -304,7 +316,7 @@ impl Gateway {
         Ok(late)
     }
 
-    /// One page of the movements of single accounts, in order of creation.
+    /// One page of the accounts that have a balance or a movement, in order of creation.
     #[boxed]
     pub async fn account_movements(
         &self,
@@ -320,192 +332,102 @@ impl Gateway {
             },
             ..request
         };
-        let found = match scope.account {
-            Some(id) => self.lookup_accounts(listing, vec![id]).await?,
-            None => {
-                self.query_accounts(
-                    listing,
-                    Filter {
-                        code: scope.code,
-                        ..scope.query()
-                    },
-                )
-                .await?
-            }
-        };
-        let page = self.with_labels(found)?.into_inner();
-        let next = cursor_after(&page, |it| it.view.account.timestamp);
-        let cuts = [scope.before_start(), scope.to];
-        let mut late = Vec::new();
-        for cut in cuts {
-            late.push(
-                self.await_read(request.deadline, self.late_entries(scope.ledger, cut))
-                    .await?,
-            );
-        }
-        let mut items = Vec::new();
-        for labeled in page.items {
-            let account = labeled.view.account;
-            if account.ledger != scope.ledger || !filter.shows_account(&account) {
-                continue;
-            }
-            request.note(SubjectKind::Account, [account.id.0]);
-            let stored = self
-                .await_read(request.deadline, self.node.balances_at(account.id, cuts.to_vec()))
-                .await?;
-            let [opening, closing] = [0, 1].map(|bound: usize| {
-                let balances = stored[bound].balances;
-                let mut totals = Posted {
-                    debits: balances.debits_posted.0,
-                    credits: balances.credits_posted.0,
-                    ..Posted::default()
-                };
-                for transfer in late[bound].get(&account.id).into_iter().flatten() {
-                    totals.post(account.id, transfer);
-                }
-                totals
-            });
-            let name = Some(labeled.label.name)
-                .filter(|it| !it.is_empty())
-                .or(labeled.number)
-                .unwrap_or_default();
-            items.push(Movement {
-                code: account.code.0,
-                account: Some(account.id),
-                name,
-                opening,
-                closing,
-            });
-        }
-        let is_whole = filter.shows_all_records() && self.read_filter(listing, None)?.shows_all_records();
-        Ok(Filtered(ReportPage {
-            items,
-            next,
-            is_restricted: !is_whole,
-        }))
-    }
-
-    /// One page of the posted transfers that count in the period, in booking order. It may be empty and still continue.
-    #[boxed]
-    pub async fn report_entries(
-        &self,
-        request: Request<'_>,
-        scope: ReportScope,
-    ) -> Result<Filtered<ReportPage<DatedEntry>>, AuthError> {
-        self.report_filter(request, scope.ledger)?;
-        let listing = Request {
-            action: if scope.account.is_some() {
-                &GET_ACCOUNT_TRANSFERS
-            } else {
-                &QUERY_TRANSFERS
-            },
-            ..request
-        };
-        let filter = self.read_filter(listing, None)?;
-        if let Some(account) = scope.account {
-            self.require_account(listing, &filter, account).await?;
-        }
-        let mut page = Box::pin(self.booked_in_period(listing, &filter, scope)).await?;
-        if page.next.is_none() {
+        let mut cuts = Vec::new();
+        for time in [scope.before_start(), scope.to]
+            .into_iter()
+            .chain(scope.before_year)
+        {
             let late = self
-                .await_read(
-                    request.deadline,
-                    Box::pin(self.booked_later(listing, &filter, scope)),
-                )
+                .await_read(request.deadline, self.late_entries(scope.ledger, time))
                 .await?;
-            let start = match scope.cursor {
-                Some(ReportCursor::Late(position)) => position.min(late.len()),
-                _ => 0,
-            };
-            let end = start + (scope.limit as usize).saturating_sub(page.items.len());
-            page.next = (end < late.len()).then_some(ReportCursor::Late(end));
-            page.items.extend(late.into_iter().take(end).skip(start));
+            cuts.push(Cut { time, late });
         }
-        let mut books = self.dated_books()?;
-        self.await_read(request.deadline, books.load(scope.from, scope.to))
-            .await?;
-        page.items.retain(|it| {
-            it.transfer.ledger == scope.ledger && books.accounting_time(&it.transfer) >= scope.from
-        });
-        self.add_payment_facts(listing, &[&filter], &mut page.items, Completeness::BestEffort)
-            .await?;
-        request.note_rows(&page.items);
-        let ids: Vec<AccountId> = page
-            .items
-            .iter()
-            .flat_map(|it| account_ids(&it.transfer))
-            .collect();
-        let facts = self.account_facts(request.deadline, &ids).await?;
-        let code = |index: usize| {
-            facts[index]
-                .filter(|it| filter.shows_totals(ids[index], Some(*it)))
-                .map(|it| it.code)
-        };
-        let entries = page.items.into_iter().enumerate().map(|(index, row)| DatedEntry {
-            accounting_time: books.accounting_time(&row.transfer),
-            codes: [code(2 * index), code(2 * index + 1)],
-            row,
-        });
-        Ok(Filtered(ReportPage {
-            items: entries.collect(),
-            next: page.next,
-            is_restricted: page.is_restricted,
-        }))
-    }
-
-    async fn booked_in_period(
-        &self,
-        request: Request<'_>,
-        filter: &ReadFilter,
-        scope: ReportScope,
-    ) -> Result<ReportPage<VisibleTransfer>, AuthError> {
         let mut page = ReportPage {
             items: Vec::new(),
-            next: None,
-            is_restricted: !filter.shows_all_records(),
+            next: scope.cursor,
+            is_restricted: !filter.shows_all_records()
+                || !self.read_filter(listing, None)?.shows_all_records(),
         };
-        let mut query = scope.query();
-        query.timestamp_min = query.timestamp_min.max(scope.from);
-        query.timestamp_max = scope.to;
-        if matches!(scope.cursor, Some(ReportCursor::Late(_))) || query.timestamp_min > scope.to {
-            return Ok(page);
+        for _ in (0..ACCOUNTS_PER_PAGE_MAX).step_by(scope.limit as usize) {
+            let query = ReportScope {
+                cursor: page.next,
+                ..scope
+            }
+            .query();
+            let found = match scope.account {
+                Some(id) => self.lookup_accounts(listing, vec![id]).await?,
+                None => {
+                    self.query_accounts(
+                        listing,
+                        Filter {
+                            code: scope.code,
+                            ..query
+                        },
+                    )
+                    .await?
+                }
+            };
+            let found = self.with_labels(found)?.into_inner();
+            page.next = cursor_after(&found, |it| it.view.account.timestamp);
+            for labeled in found.items {
+                let account = labeled.view.account;
+                if account.ledger != scope.ledger || !filter.shows_account(&account) {
+                    continue;
+                }
+                request.note(SubjectKind::Account, [account.id.0]);
+                let movement = self
+                    .await_read(request.deadline, self.movement_of(&account, &cuts))
+                    .await?;
+                if !movement.is_zero() {
+                    let name = Some(labeled.label.name)
+                        .filter(|it| !it.is_empty())
+                        .or(labeled.number);
+                    page.items.push(Movement {
+                        name: name.unwrap_or_default(),
+                        ..movement
+                    });
+                }
+            }
+            if page.next.is_none() || !page.items.is_empty() {
+                break;
+            }
         }
-        let sides = scope.account.map(|account| AccountEntryFilter {
-            account,
-            debits: true,
-            credits: true,
-        });
-        let rows = self.query_transfers(request, sides, query).await?.into_inner();
-        page.next = cursor_after(&rows, |it| it.transfer.timestamp);
-        page.items = rows.items;
-        page.items.retain(|it| !it.is_expiry && is_posted(&it.transfer));
-        if sides.is_some() {
-            // An account's shard holds copies, which are stamped later than their originals.
-            let ids = page.items.iter().map(|it| it.transfer.id).collect();
-            page.items = self.visible_transfers(request, filter, ids).await?;
-        }
-        Ok(page)
+        Ok(Filtered(page))
     }
 
-    async fn booked_later(
-        &self,
-        request: Request<'_>,
-        filter: &ReadFilter,
-        scope: ReportScope,
-    ) -> Result<Vec<VisibleTransfer>, AuthError> {
-        let transfers = match scope.account {
-            Some(account) => self
-                .late_entries(scope.ledger, scope.to)
-                .await?
-                .remove(&account)
-                .unwrap_or_default(),
-            None => self.dated_books()?.booked_later(scope.ledger, scope.to).await?,
-        };
-        let mut rows = Vec::new();
-        for chunk in transfers.chunks(EVENTS_PER_REQUEST_MAX) {
-            let ids = chunk.iter().map(|it| it.id).collect();
-            rows.extend(self.visible_transfers(request, filter, ids).await?);
-        }
-        Ok(rows)
+    /// `cuts` are before the period, at its end and, in the fiscal presentation, before its year.
+    async fn movement_of(&self, account: &Account, cuts: &[Cut]) -> Result<Movement, ReadError> {
+        let stored = self
+            .node
+            .balances_at(account.id, cuts.iter().map(|it| it.time).collect())
+            .await?;
+        let totals = Vec::from_iter(stored.iter().zip(cuts).map(|(stored, cut)| {
+            let mut totals = Posted {
+                debits: stored.balances.debits_posted.0,
+                credits: stored.balances.credits_posted.0,
+                ..Posted::default()
+            };
+            for transfer in cut.late.get(&account.id).into_iter().flatten() {
+                totals.post(account.id, transfer);
+            }
+            totals
+        }));
+        let controls = self.node.controls();
+        let mut chart = controls.compliance().chart_at(cuts[1].time.0).iter();
+        let is_result =
+            chart.any(|it| it.code == account.code.0 && matches!(&*it.account_type, "income" | "expense"));
+        let earlier_years = totals.get(2).copied().filter(|_| is_result).unwrap_or_default();
+        let [opening, closing] = [totals[0], totals[1]].map(|it| Posted {
+            debits: it.debits.saturating_sub(earlier_years.debits),
+            credits: it.credits.saturating_sub(earlier_years.credits),
+            ..it
+        });
+        Ok(Movement {
+            code: account.code.0,
+            account: Some(account.id),
+            name: String::new(),
+            opening,
+            closing,
+        })
     }
 }

@@ -1,17 +1,19 @@
 //! Finds payments by time, amount, reference and state.
 //!
-//! Amounts and states have no index, so a request scans a bounded number of transfers and returns where it stopped.
+//! Amounts, texts and states have no index, so a request scans a bounded number of transfers and returns where it stopped.
 //! Only readable transfers count toward the bounds, so that position reveals no hidden one. A payment is listed at its
 //! first matching transfer, and therefore on one page only.
 
 use super::read_filter::ReadFilter;
 use super::reads::Pager;
+use super::search::normalize;
 use super::{Filtered, Page, PageToken, Payment, TransferDetails, VisibleTransfer};
 use crate::action::QUERY_TRANSFERS;
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
 use history::{Filter, Order};
 use ledger::{LedgerId, TimestampNs, TransferFlags, TransferId};
+use payment_view::{Role, StatedPayment};
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
@@ -25,6 +27,8 @@ const ASSEMBLED_TRANSFERS_MAX: usize = 10_000;
 #[derive(Clone, Debug)]
 pub struct PaymentQuery {
     pub reference: Option<String>,
+    /// Part of the reference, or of a stated name or account number.
+    pub text: Option<String>,
     /// 0 matches all.
     pub ledger: LedgerId,
     pub times: RangeInclusive<TimestampNs>,
@@ -36,6 +40,22 @@ pub struct PaymentQuery {
     pub after: Option<PageToken>,
 }
 
+fn mentions(row: &VisibleTransfer, text: &str) -> bool {
+    let stated = row
+        .metadata
+        .as_deref()
+        .map(|json| StatedPayment::read(String::from_utf8_lossy(json).into_owned()));
+    let parties = stated
+        .iter()
+        .flat_map(|it| [it.party(Role::Debtor), it.party(Role::Creditor)]);
+    let mut fields = parties
+        .flat_map(|it| [it.name, it.account_number])
+        .flatten()
+        .chain(row.reference.clone());
+    let wanted = String::from_iter(normalize(text));
+    !wanted.is_empty() && fields.any(|field| String::from_iter(normalize(&field)).contains(&wanted))
+}
+
 impl PaymentQuery {
     fn needs_refund(&self) -> bool {
         matches!(self.state.as_deref(), Some("refunded" | "partly_refunded"))
@@ -44,11 +64,16 @@ impl PaymentQuery {
     fn matches_row(&self, row: &VisibleTransfer) -> bool {
         let transfer = &row.transfer;
         let needs_hold = matches!(self.state.as_deref(), Some("held" | "voided" | "expired"));
+        let only_closes = transfer.amount.0 == 0
+            && transfer
+                .flags
+                .intersects(TransferFlags::CLOSING_DEBIT | TransferFlags::CLOSING_CREDIT);
         !row.is_expiry
             && [LedgerId(0), transfer.ledger].contains(&self.ledger)
             && self.times.contains(&transfer.timestamp)
             && self.amounts.contains(&transfer.amount.0)
-            && (!needs_hold || transfer.flags.contains(TransferFlags::PENDING))
+            && (!needs_hold || transfer.flags.contains(TransferFlags::PENDING) && !only_closes)
+            && self.text.as_deref().is_none_or(|text| mentions(row, text))
     }
 
     fn matches(&self, details: &TransferDetails) -> bool {
@@ -194,7 +219,12 @@ impl Gateway {
         if query.reference.is_some() {
             return Ok(batch);
         }
-        batch.items.retain(|it| query.matches_row(it));
+        let (mut rows, conditions) = (batch.items, query.clone());
+        let select = node::run_query(move || {
+            rows.retain(|it| conditions.matches_row(it));
+            Ok(rows)
+        });
+        batch.items = self.await_read(request.deadline, select).await?;
         // This shortcut counts hidden refunds too.
         if query.needs_refund() && filter.shows_all_records() {
             let ids: Vec<TransferId> = batch.items.iter().map(|it| it.transfer.id).collect();

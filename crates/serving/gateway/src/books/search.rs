@@ -81,7 +81,7 @@ pub(crate) struct SearchIndex {
 
 /// Keeps only letters and digits, in lower case and without accents, so that `Müller-Lüdenscheid` matches
 /// `muller ludenscheid`, and an IBAN matches with or without spaces.
-fn normalize(text: &str) -> impl Iterator<Item = char> {
+pub(super) fn normalize(text: &str) -> impl Iterator<Item = char> {
     text.nfkd()
         .filter(|character| character.is_alphanumeric() && !is_combining_mark(*character))
         // Upper case first, so that ß matches ss.

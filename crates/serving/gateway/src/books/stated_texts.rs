@@ -38,6 +38,20 @@ pub(crate) fn text_at(texts: &[StatedText], index: usize) -> Option<&Arc<StatedP
 }
 
 impl Payments {
+    /// Adds the transfers of another request after its own.
+    pub(super) fn append(&mut self, other: Self) {
+        let offset = self.stored.events.len();
+        self.stored.events.extend(other.stored.events);
+        for mut metadata in other.stored.metadata {
+            metadata.index += offset as u32;
+            self.stored.metadata.push(metadata);
+        }
+        self.texts.extend(other.texts.into_iter().map(|it| StatedText {
+            index: it.index + offset,
+            ..it
+        }));
+    }
+
     /// Gives each transfer without an id the one at its position.
     pub fn fill_missing_ids(&mut self, ids: impl IntoIterator<Item = u128>) {
         for (transfer, id) in self.stored.events.iter_mut().zip(ids) {

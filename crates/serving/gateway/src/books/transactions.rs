@@ -134,7 +134,7 @@ fn shared_fields(leg: &Transfer) -> Transfer {
     }
 }
 
-fn posting_totals(legs: &[Transfer]) -> HashMap<(LedgerId, AccountId, Side), u128> {
+pub(super) fn posting_totals(legs: &[Transfer]) -> HashMap<(LedgerId, AccountId, Side), u128> {
     let mut totals = HashMap::new();
     for leg in legs {
         for (account, side) in [

@@ -111,6 +111,7 @@ fn write_inputs(files: &[(&str, String)]) -> (tempfile::TempDir, ImportArgs) {
         path
     });
     let args = ImportArgs {
+        opening_date: None,
         remote: RemoteArgs {
             address: String::new(),
             json: false,
@@ -132,6 +133,7 @@ fn write_inputs(files: &[(&str, String)]) -> (tempfile::TempDir, ImportArgs) {
 fn run_import(args: &ImportArgs, ledger: &mut AcceptingLedger) -> Vec<Summary> {
     let mapping = Mapping::parse(demo::MAPPING_TOML, "demo").expect("the demo mapping parses");
     Importer {
+        opening_date: None,
         args,
         mapping: &mapping,
         refuse_duplicates: false,

@@ -172,7 +172,15 @@ async function acceptInvitation(key, submitter) {
   enrolment = { key, factor: app.factor };
   byId('app-secret').textContent = app.secret.match(/.{1,4}/g).join(' ');
   byId('app-link').href = app.link;
+  drawQrCode(app.qr_code ?? []);
   show('enrolment');
+}
+function drawQrCode(rows) {
+  const margin = 4;
+  const size = rows.length + 2 * margin;
+  const squares = rows.flatMap((row, y) => [...row].map((module, x) => (module === '1' ? `M${x + margin} ${y + margin}h1v1h-1z` : '')));
+  byId('app-qr').setAttribute('viewBox', `0 0 ${size} ${size}`);
+  byId('app-modules').setAttribute('d', squares.join(''));
 }
 async function finishInvitation(session) {
   if (link().has('first')) next = '/console/setup';

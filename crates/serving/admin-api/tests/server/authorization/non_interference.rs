@@ -443,6 +443,7 @@ impl Transcript<'_> {
         }
         self.record_grpc("lookupAccounts", client.lookup_accounts(lookup(self.key)).await);
         self.record_grpc("lookupTransfers", client.lookup_transfers(lookup(self.key)).await);
+        self.record_grpc("accountingDates", client.accounting_dates(lookup(self.key)).await);
         self.record_grpc("transferStates", client.transfer_states(lookup(self.key)).await);
         for query in [
             json!({ "limit": 2 }),
@@ -603,6 +604,10 @@ impl Transcript<'_> {
             (
                 "getFinancialReport",
                 "/v1/financial-reports/balance-sheet?consolidated=true",
+            ),
+            (
+                "getFinancialReport",
+                "/v1/financial-reports/general-ledger?ledger=978&presentation=fiscal&author=true",
             ),
             ("getChartOfAccounts", "/v1/chart-of-accounts"),
             (
@@ -804,6 +809,8 @@ impl Transcript<'_> {
         let bearer = format!("Bearer {}", self.key);
         let headers = [("content-type", "text/csv"), ("authorization", bearer.as_str())];
         for (operation, path) in [
+            ("previewJournalFile", "/v1/journal-files/preview"),
+            ("bookJournalFile", "/v1/journal-files"),
             ("planPaymentFile", "/v1/payment-files/plan"),
             ("uploadPaymentFile", "/v1/payment-files"),
         ] {

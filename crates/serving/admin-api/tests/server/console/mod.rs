@@ -1,5 +1,6 @@
 //! The web console, over plain HTTP and in a real browser.
 
+mod accounting;
 mod administration;
 mod browser;
 mod compliance;

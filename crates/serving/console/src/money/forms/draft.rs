@@ -2,7 +2,7 @@
 
 use crate::amount::{self, AmountError};
 use crate::money::directory::{Directory, account_name, account_number, short_id};
-use crate::money::resolver::{Resolution, resolve};
+use crate::money::resolver::{Resolution, resolve, resolve_with_codes};
 use crate::money::transfers::{REFERENCE_CHARS_MAX, is_valid_reference};
 use crate::params::Params;
 use crate::problem::Problem;
@@ -64,6 +64,8 @@ pub(super) struct Draft {
     pub(super) params: Params,
     /// Whether some requests of the plan succeeded before one failed.
     pub(super) is_partly_done: bool,
+    /// Whether an account field may hold an account code.
+    pub(super) accepts_codes: bool,
     errors: HashMap<String, String>,
     /// The candidates for each ambiguous account field.
     choices: HashMap<String, Vec<StoredAccount>>,
@@ -79,6 +81,7 @@ impl Draft {
             directory,
             params: Params::default(),
             is_partly_done: false,
+            accepts_codes: false,
             errors: HashMap::new(),
             choices: HashMap::new(),
         };
@@ -293,7 +296,7 @@ impl Draft {
         if text.is_empty() {
             return self.reject(name, t!(self.v, "account-error-missing"));
         }
-        let found = match self.pinned_id(name) {
+        let mut found = match self.pinned_id(name) {
             Some(id) => {
                 let lookup = Lookup { ids: vec![Id(id)] };
                 let page = self
@@ -305,8 +308,14 @@ impl Draft {
                     None => Resolution::Choices(Vec::new()),
                 })
             }
+            None if self.accepts_codes => resolve_with_codes(&self.v, &text, ledger).await,
             None => resolve(&self.v, &text, ledger).await,
         };
+        // A journal entry's currency may have changed since its account was pinned.
+        let is_other_currency = matches!(&found, Ok(Resolution::Selected(it)) if ledger.is_some_and(|ledger| ledger != it.ledger));
+        if self.accepts_codes && is_other_currency {
+            found = resolve_with_codes(&self.v, &text, ledger).await;
+        }
         match found {
             Err(problem) => self.reject(name, problem.message(self.v.language)),
             Ok(Resolution::Selected(account)) => {

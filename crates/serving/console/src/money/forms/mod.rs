@@ -50,8 +50,9 @@ pub(super) fn routes() -> Router {
         .route("/console/transfers/new-hold", form::<payment::Hold>())
         .route(
             "/console/transfers/new-transaction",
-            form::<transaction::Transaction>(),
+            form::<transaction::Transaction<false>>(),
         )
+        .route("/console/journal/new", form::<transaction::Transaction<true>>())
         .route("/console/transfers/{id}/capture", form::<follow_up::Capture>())
         .route("/console/transfers/{id}/void", form::<follow_up::Void>())
         .route("/console/transfers/{id}/refund", form::<follow_up::Refund>())

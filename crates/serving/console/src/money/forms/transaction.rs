@@ -2,6 +2,7 @@
 
 use super::draft::WHOLE_FORM;
 use super::{Change, Check, Draft, MoneyForm, Plan};
+use crate::money::directory::ledger_name;
 use crate::money::transfer::postings_table;
 use crate::money::transfers::{own_facts, text_lines};
 use crate::ui;
@@ -34,7 +35,7 @@ async fn posting(draft: &mut Draft, row: usize) -> Option<Posting> {
         [_, true, false] => (Side::Credit, credit),
         _ => return draft.reject(&debit, t!(draft.v, "posting-error-side")),
     };
-    let account = draft.account(&account, None).await?;
+    let account = draft.account(&account, draft.get("ledger").parse().ok()).await?;
     let amount = Decimal(draft.amount(&amount, account.ledger)?);
     Some(Posting {
         account_id: account.id,
@@ -64,15 +65,23 @@ pub(super) fn summary(draft: &Draft, postings: &[Posting], facts: &PaymentFacts)
     }
 }
 
-pub(super) struct Transaction;
+/// A journal entry also accepts account codes, within an optional currency.
+pub(super) struct Transaction<const IS_JOURNAL_ENTRY: bool>;
 
-impl MoneyForm for Transaction {
+impl<const IS_JOURNAL_ENTRY: bool> MoneyForm for Transaction<IS_JOURNAL_ENTRY> {
     type Subject = ();
 
     const OPERATION: &'static str = "createTransaction";
 
     fn title(v: &Visitor) -> String {
-        t!(v, "new-transaction")
+        t!(
+            v,
+            if IS_JOURNAL_ENTRY {
+                "financial-journal-entry"
+            } else {
+                "new-transaction"
+            }
+        )
     }
 
     fn prefill(draft: &mut Draft, _: &()) {
@@ -82,7 +91,13 @@ impl MoneyForm for Transaction {
     fn fields(draft: &Draft, _: &()) -> Markup {
         let (v, rows) = (&draft.v, row_count(draft));
         html! {
-            p { (t!(v, "transaction-hint")) }
+            @if IS_JOURNAL_ENTRY {
+                p { (t!(v, "journal-hint")) }
+                @let ledgers = draft.directory.ledgers.iter().map(|it| (it.ledger.to_string(), ledger_name(it)));
+                (draft.field("ledger", t!(v, "financial-currency")).options([(String::new(), t!(v, "payments-any"))].into_iter().chain(ledgers)))
+            } @else {
+                p { (t!(v, "transaction-hint")) }
+            }
             (ui::hidden("rows", &rows.to_string()))
             @for row in 1..=rows {
                 @let [account, debit, credit] = field_names(row);
@@ -105,6 +120,7 @@ impl MoneyForm for Transaction {
     }
 
     async fn plan(draft: &mut Draft, _: &()) -> Option<Plan> {
+        draft.accepts_codes = IS_JOURNAL_ENTRY;
         let mut postings = Vec::new();
         for row in 1..=row_count(draft) {
             postings.extend(posting(draft, row).await);

@@ -7,7 +7,8 @@ use crate::{
     Block, BlockDecryptor, BlockReader, BlockScan, Damage, EncryptedBlock, EncryptedBlockScan, Head,
     JournalError, ShardId,
 };
-use ledger::Height;
+use ledger::{Height, TimestampNs};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{KeyRing, Storage};
@@ -42,6 +43,20 @@ impl BlockReader for LocalReader {
         self.cursor(height, height, PAGE_BYTES)
             .next_block()
             .inspect_err(|_| self.suspect(height))
+    }
+
+    /// Reads only headers, and stops at the first that is damaged.
+    fn search_bounds(&self, at: TimestampNs) -> Option<RangeInclusive<Height>> {
+        let (mut low, mut high) = (1, self.head().0);
+        while low < high {
+            let middle = Height(low + (high - low).div_ceil(2));
+            match self.cursor(middle, middle, PAGE_BYTES).seek() {
+                Ok((_, header)) if header.timestamp <= at => low = middle.0,
+                Ok(_) => high = middle.0 - 1,
+                Err(_) => break,
+            }
+        }
+        Some(Height(low)..=Height(high))
     }
 
     fn scan(&self, from: Height) -> BlockScan<'_> {

@@ -221,6 +221,7 @@ impl ControlGenerator {
                 }
             }
             15 if model.last_timestamp > controls.closed_before => ComplianceSetting::ClosePeriod {
+                figures: None,
                 cutoff: model.last_timestamp.0,
                 name: String::new(),
                 days: None,

@@ -140,16 +140,44 @@ pub fn read_journal(text: &str) -> Result<Vec<FileEntry>, PaymentsError> {
     for_each_row(open(&options)?, EVENTS_PER_REQUEST_MAX, |row| {
         journal.add(row, &options)
     })?;
+    journal.entries.iter().try_for_each(refuse_repeated_rows)?;
     Ok(journal.entries)
+}
+
+/// The form in which entry numbers are compared: in capitals, and without the leading zeros that spreadsheets drop.
+#[must_use]
+pub fn canonical_number(number: &str) -> String {
+    let characters = Vec::from_iter(number.to_uppercase().chars());
+    let runs = characters.chunk_by(|one, next| one.is_ascii_digit() && next.is_ascii_digit());
+    runs.flat_map(|run| &run[run.iter().position(|it| *it != '0').unwrap_or(run.len() - 1)..])
+        .collect()
+}
+
+/// Rows that were pasted twice still balance, and would double the entry.
+fn refuse_repeated_rows(entry: &FileEntry) -> Result<(), PaymentsError> {
+    let rows = Vec::from_iter(
+        entry
+            .postings
+            .iter()
+            .map(|it| (&it.account, &it.currency, it.side, it.amount)),
+    );
+    let repeats_after =
+        |length: &usize| rows.len().is_multiple_of(*length) && rows.starts_with(&rows[*length..]);
+    match (2..=rows.len() / 2).find(repeats_after) {
+        Some(length) => Err(csv_error(
+            entry.postings[length].line,
+            "entry",
+            "the entry's rows repeat from here; remove them, or give them another number",
+        )),
+        None => Ok(()),
+    }
 }
 
 #[derive(Default)]
 struct Journal {
     entries: Vec<FileEntry>,
-    /// By number, in capitals.
+    /// By canonical number.
     positions: HashMap<String, usize>,
-    /// The position of the previous row's entry.
-    current: Option<usize>,
     /// The debits and credits so far.
     totals: [Decimal; 2],
 }
@@ -180,7 +208,6 @@ impl Journal {
             return Err(invalid("account", "is missing"));
         }
         let position = self.position_of(row)?;
-        self.current = Some(position);
         let (entry, description) = (&mut self.entries[position], cell(row, "description"));
         if !entry.description.contains(&description) {
             entry.description += if entry.description.is_empty() { "" } else { "; " };
@@ -220,14 +247,33 @@ impl Journal {
             })
         };
         let (number, date) = (cell(row, "entry"), row.get("date").map(parse).transpose()?);
+        if number.contains("E+") {
+            return Err(invalid(
+                "entry",
+                "a spreadsheet has rounded this number; format the column as text",
+            ));
+        }
         let position = match number.is_empty() {
-            true => self.current.ok_or_else(|| invalid("entry", "is missing"))?,
+            true => self
+                .entries
+                .len()
+                .checked_sub(1)
+                .ok_or_else(|| invalid("entry", "is missing"))?,
             false => *self
                 .positions
-                .entry(number.to_uppercase())
+                .entry(canonical_number(&number))
                 .or_insert(self.entries.len()),
         };
         match self.entries.get(position) {
+            Some(entry) if position + 1 < self.entries.len() => {
+                return Err(invalid(
+                    "entry",
+                    &format!(
+                        "{number:?} is already on line {}; keep the rows of an entry together",
+                        entry.postings[0].line
+                    ),
+                ));
+            }
             Some(entry) if date.is_some_and(|it| it != entry.date) => {
                 return Err(invalid(
                     "date",

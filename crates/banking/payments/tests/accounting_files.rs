@@ -59,6 +59,13 @@ fn an_uncertain_cell_refuses_the_file_with_its_line_and_column() {
         (journal(",2026-11-30,1,5"), 2, "entry"),
         (journal("J,2026-11-30,1,5\n,2026-11-29,2,,5"), 3, "date"),
         (journal("J,2026-11-30,1,5\n,,2,,5\n,,Total,6,6"), 4, "debit"),
+        (journal(&"J,2026-11-30,1,5\n,,2,,5\n".repeat(3)), 4, "entry"),
+        (
+            journal("007,2026-11-30,1,5\n70,2026-11-30,1,5\n7,,2,,5"),
+            4,
+            "entry",
+        ),
+        (journal("2.02611E+11,2026-11-30,1,5"), 2, "entry"),
         (journal(&many), 1_002, "entry"),
         (chart("65536,Cash,asset"), 2, "code"),
         (chart("1,Cash,Assets\n1,Till,asset"), 3, "code"),

@@ -124,6 +124,15 @@ impl DatedBooks<'_> {
         self.calendar.accounting_time(transfer, booked_at)
     }
 
+    /// The day on which a transfer counts in the reports.
+    ///
+    /// # Errors
+    /// [`ComplianceError`].
+    pub async fn day_of(&mut self, transfer: &Transfer) -> Result<jiff::civil::Date, ComplianceError> {
+        self.load(transfer.timestamp, transfer.timestamp).await?;
+        Ok(self.calendar.day_at(self.accounting_time(transfer)))
+    }
+
     /// Whether a replay has booked a transfer again, as far as [`Self::load`] has shown.
     #[must_use]
     pub fn is_replayed(&self, id: TransferId) -> bool {

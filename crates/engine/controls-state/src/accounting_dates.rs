@@ -27,6 +27,12 @@ pub fn stated_second(transfer: &Transfer) -> Option<u32> {
     is_dated.then_some(transfer.user_data_32)
 }
 
+/// Whether a transfer is marked as closing a year.
+#[must_use]
+pub fn is_closing_entry(transfer: &Transfer) -> bool {
+    transfer.user_data_64 == CLOSING_MARKER && stated_second(transfer).is_some()
+}
+
 /// The day that ends with this second in some zone, in days since the epoch.
 ///
 /// The second reveals its zone's offset, except that +10 to +14 hours look like -14 to -10. `bank_offset_s` decides between those.

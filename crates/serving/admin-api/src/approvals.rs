@@ -199,17 +199,16 @@ async fn approve(
         body.parse()?.hash.0,
     );
     let visible = state.gateway.proposal(call.auth_request(), id).await?;
-    if let Some(cutoff) = visible
-        .proposal
-        .request
-        .content
-        .cutoff()
-        .filter(|_| visible.obstacle.is_none())
-    {
-        // Entries may have been booked since the maker saw the checklist.
-        crate::compliance::close_checklist::require_closable(&state, &call, cutoff).await?;
+    let content = &visible.proposal.request.content;
+    if visible.obstacle.is_none() {
+        crate::compliance::close_checklist::require_unchanged(&state, &call, content).await?;
     }
     let proposal = state.gateway.approve(call.auth_request(), id, hash).await?;
+    if let Some(cutoff) = content.cutoff()
+        && let Ok(service) = state.gateway.compliance_service(call.auth_request())
+    {
+        crate::compliance::periods::wait_until_sealed(&call, service, cutoff).await;
+    }
     json_response(&proposal_with_content(&state, &proposal, 0)?)
 }
 

@@ -212,6 +212,9 @@ pub struct ProposedTransfer {
     /// The last second of the accounting date that it states, in nanoseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accounting_time: Option<Uint64>,
+    /// Whether it is marked as a closing entry, which fiscal statements leave out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub closing_entry: bool,
     /// The payment's reference. A transaction has it on its first leg.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,

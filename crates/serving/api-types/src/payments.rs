@@ -53,6 +53,8 @@ pub struct PaymentFacts {
     pub pooled: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accounting_date: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub closing_entry: bool,
 }
 
 impl PaymentFacts {

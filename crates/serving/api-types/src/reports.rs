@@ -236,6 +236,12 @@ pub struct ReportEntry {
     /// The payment's reference.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
+    /// The transfer that it reverses or refunds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refund_of: Option<Decimal>,
+    /// Whether it is marked as a closing entry.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub closing_entry: bool,
     /// In the fiscal presentation of one account: its debits minus credits after this entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub balance: Option<SignedDecimal>,

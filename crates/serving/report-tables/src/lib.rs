@@ -294,13 +294,23 @@ impl Layout<'_> {
                 name => Cell::Text(code + name),
             }
         };
+        let marks = [
+            entry.refund_of.map(|_| "reversal-mark"),
+            entry.closing_entry.then_some("closing-mark"),
+        ];
+        let marks = String::from_iter(
+            marks
+                .into_iter()
+                .flatten()
+                .map(|key| format!("[{}] ", self.label(key))),
+        );
         let mut cells = vec![
             Cell::Date(match entry.accounting_date.as_str() {
                 // An earlier release sends only the time.
                 "" => self.time(entry.accounting_time, "%F"),
                 day => day.to_owned(),
             }),
-            Cell::text(&entry.description),
+            Cell::Text(marks + &entry.description),
             party(&entry.debit),
             party(&entry.credit),
             Cell::amount(entry.amount, self.report.scale.into()),

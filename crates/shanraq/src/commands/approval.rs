@@ -143,6 +143,7 @@ pub fn run(args: &ApprovalArgs) -> Result<bool> {
             let hash = match hash {
                 Some(hash) => hash.trim().into(),
                 None => confirm(
+                    &args.remote,
                     &client,
                     &read_proposal(&client, *id)?.body,
                     &descriptions().unwrap_or_default(),
@@ -166,7 +167,12 @@ pub fn run(args: &ApprovalArgs) -> Result<bool> {
     };
     match json {
         true => output::print(std::slice::from_ref(&proposal.json), true)?,
-        false => print_proposal(&client, &proposal, &descriptions().unwrap_or_default()),
+        false => print_proposal(
+            &args.remote,
+            &client,
+            &proposal,
+            &descriptions().unwrap_or_default(),
+        ),
     }
     Ok(!matches!(args.action, Action::Approve { .. }) || proposal.refused.is_empty())
 }
@@ -235,6 +241,7 @@ fn read_proposal(client: &AdminClient, id: u64) -> Result<Response<StoredProposa
 
 /// Shows the proposal, and returns its hash if the user agrees.
 fn confirm(
+    remote: &RemoteArgs,
     client: &AdminClient,
     proposal: &StoredProposal,
     descriptions: &Descriptions,
@@ -246,7 +253,7 @@ fn confirm(
         std::io::stdin().is_terminal(),
         "--hash: is required without a terminal; `shanraq approval show` prints it"
     );
-    print_proposal(client, proposal, descriptions);
+    print_proposal(remote, client, proposal, descriptions);
     ensure!(
         crate::terminal::prompt_line("Type yes to approve")? == "yes",
         "the proposal was not approved"
@@ -297,7 +304,12 @@ fn account_names(client: &AdminClient, proposal: &StoredProposal) -> Result<Hash
     Ok(names)
 }
 
-fn print_proposal(client: &AdminClient, proposal: &StoredProposal, descriptions: &Descriptions) {
+fn print_proposal(
+    remote: &RemoteArgs,
+    client: &AdminClient,
+    proposal: &StoredProposal,
+    descriptions: &Descriptions,
+) {
     print_line(&summary(proposal, descriptions));
     print_line(&format!("expires {}", format_time(proposal.expires)));
     print_line(&format!("reason {}", proposal.reason));
@@ -315,6 +327,11 @@ fn print_proposal(client: &AdminClient, proposal: &StoredProposal, descriptions:
         print_line(&format!("@@ {}", change.item));
         print_difference(&change.before, &change.after);
     }
+    if let Some(cutoff) = proposal.cutoff.filter(|_| proposal.status == "pending")
+        && let Err(error) = super::period::print_proposed_close(remote, cutoff.0)
+    {
+        print_line(&format!("the checklist of this close cannot be shown: {error:#}"));
+    }
     let names = account_names(client, proposal).unwrap_or_default();
     let account = |id: Decimal| match names.get(&id.0) {
         Some(name) => format!("{id} ({name:?})"),
@@ -324,6 +341,12 @@ fn print_proposal(client: &AdminClient, proposal: &StoredProposal, descriptions:
         let mut details = transfer.flags.clone();
         details.extend(transfer.pending_id.map(|id| format!("of hold {id}")));
         details.extend(transfer.refund_of.map(|id| format!("refund of {id}")));
+        details.extend(
+            transfer
+                .accounting_time
+                .map(|it| format!("accounting date ends {}", format_time(it))),
+        );
+        details.extend(transfer.closing_entry.then(|| "closing entry".to_owned()));
         details.extend(transfer.timestamp.map(format_time));
         details.extend(transfer.reference.as_ref().map(|it| format!("reference {it:?}")));
         details.extend(transfer.metadata.clone().filter(|it| !it.is_empty()));

@@ -125,6 +125,17 @@ fn checklist_path(through: &str) -> String {
     format!("/v1/close-checklist?{}", query.trim_end_matches('&'))
 }
 
+/// Prints what the maker of a proposed close saw.
+pub(super) fn print_proposed_close(remote: &RemoteArgs, cutoff: u64) -> Result<()> {
+    let through = jiff::Timestamp::from_nanosecond(i128::from(cutoff) - 1)?.to_string();
+    let checklist = AdminClient::new(remote)?
+        .for_long_work()
+        .get_as::<CloseChecklist>(&checklist_path(&through))?;
+    print_figures(&checklist.figures, remote)?;
+    warnings(&checklist).iter().for_each(|line| print_line(line));
+    Ok(())
+}
+
 fn warnings(checklist: &CloseChecklist) -> Vec<String> {
     fn listing(text: &str, items: &[impl ToString]) -> Option<String> {
         let items: Vec<String> = items.iter().map(ToString::to_string).collect();

@@ -303,3 +303,48 @@ fn an_open_month_keeps_its_dates_and_its_close_checks_codes_zones_and_proposals(
         );
     }
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn an_approver_sees_what_is_signed_and_a_reversal_follows_its_original() {
+    let bank = &mut Bank::start(2);
+    let approver = bank.environment.approvers[0].clone();
+    let [first, _, second] = bank.own_accounts().map(|id| Account { id, ledger: 1 });
+    let mut closing = entry(bank, "2020-04-20", [first, second], bank.model.approval_limit + 1);
+    closing["closing_entry"] = true.into();
+    let proposal = bank.propose("POST", "/v1/transactions", &closing);
+    let shown = approver.run_ok(&format!("approval show {proposal}")).stdout;
+    assert!(
+        shown.contains("closing entry") && shown.contains("2020-04-20"),
+        "{shown}"
+    );
+    bank.environment.approve(&proposal);
+    let path = format!("/v1/transactions/{}/reversal", text(&closing["id"]));
+    for (day, message) in [
+        (None, "closing entry"),
+        (Some("2020-04-19"), "must not be before 2020-04-20"),
+    ] {
+        let reversal = json!({ "id": bank.id_beside(first.id).to_string(), "accounting_date": day });
+        assert!(refusal(&bank.admin, "POST", &path, &reversal).contains(message));
+    }
+
+    let proposal = bank.propose("POST", "/v1/periods", &json!({ "through": "2020-04" }));
+    assert!(
+        approver
+            .run_ok(&format!("approval show {proposal}"))
+            .stdout
+            .contains("by accounting date")
+    );
+    let seen = json!({ "hash": approver.get(&format!("/v1/proposals/{proposal}"))["hash"] });
+    book(bank, "2020-04-30", [second, first], 9);
+    assert!(
+        refusal(
+            &approver,
+            "POST",
+            &format!("/v1/proposals/{proposal}/approval"),
+            &seen
+        )
+        .contains("figures have changed")
+    );
+    close(bank, "2020-04");
+}

@@ -47,7 +47,7 @@ fn a_journal_file_books_once_and_only_if_all_its_entries_can() {
     let may = rent("M-1", "2020-05-01", "4.00");
     for (rows, code, message) in [
         (
-            rent("a-1", "2020-05-30", "1.00"),
+            rent("a-01", "2020-05-30", "1.00"),
             2,
             "already booked with another date",
         ),
@@ -128,6 +128,8 @@ fn the_general_ledger_names_the_maker_and_the_approver_of_a_file() {
         // A finished proposal keeps fewer transfers than this, so the journal is read.
         let file = String::from_iter((1..12).map(|it| entry(it, 1)))
             + &entry(12, bank.model.approval_limit / 100 + 1);
+        assert_upload(bank, &file, 1, "waits as proposal");
+        assert_upload(bank, &entry(12, 1), 2, "another file with this number waits");
         bank.get_approval_for(&format!(
             "report journal {}",
             bank.write("large.csv", &format!("{HEADER}{file}"))

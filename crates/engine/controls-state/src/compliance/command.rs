@@ -152,6 +152,9 @@ pub enum ComplianceSetting {
         /// Absent under earlier rules.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         days: Option<ClosedDays>,
+        /// In a proposal that has `days`: a hash of the figures that its maker saw.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        figures: Option<String>,
     },
     /// Discards the statements, matches and breaks of the clearing account with this id. They remain in the journal.
     ResetReconciliation(u128),

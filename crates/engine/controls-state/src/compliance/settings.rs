@@ -109,7 +109,9 @@ impl Compliance {
                 self.accounting.settings.insert_mut(start, settings.clone());
             }
             ComplianceSetting::Rates(rates) => self.store_rates(rates),
-            ComplianceSetting::ClosePeriod { cutoff, name, days } => {
+            ComplianceSetting::ClosePeriod {
+                cutoff, name, days, ..
+            } => {
                 let period = Period {
                     name: name.clone(),
                     closed: Stamp { by: actor, at: now },

@@ -6,7 +6,7 @@ use api::service::state::ApiState;
 use api_types::approvals::{ProposalList, ProposedChange, ProposedTotal, ProposedTransfer, StoredProposal};
 use api_types::values::{Decimal, Uint64};
 use auth::VisibleProposal;
-use controls::accounting_dates::stated_second;
+use controls::accounting_dates::{is_closing_entry, stated_second};
 use controls::{Content, Difference, ProposalStatus, Reason};
 use ledger::Transfer;
 use serde_json::Value;
@@ -143,6 +143,7 @@ fn proposed_transfer(
             .map(|(name, _)| name.to_lowercase())
             .collect(),
         accounting_time: stated_second(&transfer).map(|second| Uint64(u64::from(second) * 1_000_000_000)),
+        closing_entry: is_closing_entry(&transfer),
         refund_of: is_refund.then_some(Decimal(transfer.user_data_128)),
         pending_id: Some(transfer.pending_id)
             .filter(|id| id.0 != 0)

@@ -8,7 +8,8 @@ use api::service::state::ApiState;
 use api_types::compliance::periods::{CloseChecklist, CodeFigures};
 use api_types::values::{Decimal, Uint64};
 use compliance::{CodeTotals, DatedFigures};
-use controls::compliance::ChartEntry;
+use controls::compliance::{ChartEntry, ComplianceSetting};
+use controls::{Content, Setting};
 use ledger::{AccountId, TimestampNs};
 use node::SystemClock;
 use std::collections::BTreeSet;
@@ -48,22 +49,46 @@ pub(super) async fn figures_before(
     .await
 }
 
-/// A closed period keeps its chart, so it would never get the totals that an unclassified code withholds.
-pub(crate) async fn require_closable(state: &ApiState, call: &Call, cutoff: u64) -> Result<(), ApiError> {
+/// Returns a hash of the figures. A closed period keeps its chart, so it would never get the totals that an unclassified code withholds.
+pub(super) async fn require_closable(
+    state: &ApiState,
+    call: &Call,
+    cutoff: u64,
+) -> Result<Option<String>, ApiError> {
     let controls = state.gateway.controls(call.auth_request())?;
     let chart = controls.compliance().chart();
-    if chart.is_empty() || cutoff <= controls.compliance().closed_before() {
-        return Ok(());
+    if chart.is_empty() && controls.approval().is_none() || cutoff <= controls.compliance().closed_before() {
+        return Ok(None);
     }
-    let codes = unclassified_codes(chart, &figures_before(state, call, cutoff).await?);
-    if codes.is_empty() {
-        return Ok(());
+    let figures = figures_before(state, call, cutoff).await?;
+    let codes = unclassified_codes(chart, &figures);
+    if chart.is_empty() || codes.is_empty() {
+        return Ok(Some(figures.seal));
     }
     let first: Vec<String> = codes.iter().take(20).map(u32::to_string).collect();
     Err(ApiError::ComplianceRefused(format!(
         "the chart of accounts lacks codes that have entries in or before this period; add {} before the close",
         first.join(", ")
     )))
+}
+
+/// Refuses a proposed close if entries were dated into its period since. Otherwise its approver could sign figures that nobody saw.
+pub(crate) async fn require_unchanged(
+    state: &ApiState,
+    call: &Call,
+    proposed: &Content,
+) -> Result<(), ApiError> {
+    let Content::Setting(Setting::Compliance(ComplianceSetting::ClosePeriod { cutoff, figures, .. })) =
+        proposed
+    else {
+        return Ok(());
+    };
+    match (figures, require_closable(state, call, *cutoff).await?) {
+        (Some(seen), Some(current)) if *seen != current => Err(ApiError::ComplianceRefused(
+            "the period's figures have changed since this close was proposed; its maker must propose it again".to_owned(),
+        )),
+        _ => Ok(()),
+    }
 }
 
 pub(super) async fn read(state: &ApiState, call: &Call, cutoff: u64) -> Result<CloseChecklist, ApiError> {
@@ -87,8 +112,11 @@ pub(super) async fn read(state: &ApiState, call: &Call, cutoff: u64) -> Result<C
     let mut currencies_without_rate = BTreeSet::new();
     if let Some(into) = &compliance.accounting_at(end.0).reporting_currency {
         for ledger in gateway.ledgers(request).await?.into_inner() {
-            let needs_rate = figures.ledgers.contains_key(&ledger.ledger.0)
-                && ![into.as_str(), ""].contains(&ledger.currency.as_str());
+            let has_entries = figures.ledgers.contains_key(&ledger.ledger.0);
+            if has_entries && ledger.currency.is_empty() && ledger.name.is_empty() {
+                currencies_without_rate.insert(format!("ledger {}", ledger.ledger.0));
+            }
+            let needs_rate = has_entries && ![into.as_str(), ""].contains(&ledger.currency.as_str());
             let rate = compliance.rate_on(into, &ledger.currency, &last_day.to_string());
             if needs_rate && rate.is_none_or(|it| it.day != last_day.to_string()) {
                 currencies_without_rate.insert(ledger.currency);

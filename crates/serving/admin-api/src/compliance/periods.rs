@@ -226,17 +226,30 @@ async fn close(state: ApiState, call: Call, mut input: Input<ClosePeriod>) -> Re
         invalid_field,
     )?;
     if gateway.controls(request)?.compliance().period(cutoff).is_none() {
-        close_checklist::require_closable(&state, &call, cutoff).await?;
+        let figures = close_checklist::require_closable(&state, &call, cutoff).await?;
         let default_name = Some(period.through.trim())
             .filter(|text| *text != "now")
             .unwrap_or_default();
         let name = period.name.map_or_else(|| default_name.to_owned(), |name| name.0);
         let days = closed_days(&state, cutoff)?;
         gateway
-            .set_compliance(request, ComplianceSetting::ClosePeriod { cutoff, name, days })
+            .set_compliance(
+                request,
+                ComplianceSetting::ClosePeriod {
+                    cutoff,
+                    name,
+                    figures: figures.filter(|_| days.is_some()),
+                    days,
+                },
+            )
             .await?;
     }
-    let is_complete = service.wait_until(|it| it.period(cutoff).is_some_and(|it| it.trial_balance.is_some()));
-    wait_for_follow_up(&call, is_complete).await;
+    wait_until_sealed(&call, service, cutoff).await;
     respond(&state, &call, cutoff).await
+}
+
+/// Until then, the reports call the period open.
+pub(crate) async fn wait_until_sealed(call: &Call, service: &compliance::Service, cutoff: u64) {
+    let is_complete = service.wait_until(|it| it.period(cutoff).is_some_and(|it| it.trial_balance.is_some()));
+    wait_for_follow_up(call, is_complete).await;
 }

@@ -304,6 +304,10 @@ fn transfer_schemas() -> Vec<Field> {
                             text("The day that it states for the financial reports, such as 2026-11-30."),
                         ),
                         (
+                            "closing_entry",
+                            json!({ "type": "boolean", "description": "True if it is marked as closing a year." }),
+                        ),
+                        (
                             "pooled",
                             json!({ "type": "boolean", "description": "True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states." }),
                         ),

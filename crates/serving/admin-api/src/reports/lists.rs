@@ -10,6 +10,7 @@ use api_types::reports::{EntryAuthors, FinancialReport, ReportEntry, ReportKind,
 use api_types::values::{Decimal, Uint64};
 use auth::{Authors, DatedEntry, ReportCursor};
 use compliance::AccountingCalendar;
+use controls::accounting_dates::is_closing_entry;
 use controls::compliance::ChartEntry;
 use ledger::{TimestampNs, TransferId};
 
@@ -126,6 +127,8 @@ fn entry_view(
         balance: entry
             .totals
             .map(|it| sections::signed(it.debits as i128 - it.credits as i128)),
+        refund_of: facts.and_then(|it| it.refund_of).map(|id| Decimal(id.0)),
+        closing_entry: is_closing_entry(transfer),
         authors: None,
     }
 }

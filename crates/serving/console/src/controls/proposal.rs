@@ -258,6 +258,7 @@ fn transfer_details(v: &Visitor, transfer: &ProposedTransfer) -> Markup {
             p { (t!(v, "hold")) " " a.id href={ "/console/transfers/" (id) } { (id) } }
         }
         @if let Some(time) = transfer.accounting_time { p { (t!(v, "financial-date-stated")) ": " (v.date(time.0.into())) } }
+        @if transfer.closing_entry { p { strong { (t!(v, "financial-closing-mark")) } } }
         @if let Some(time) = transfer.timestamp { p { (v.time(time)) } }
         @if let Some(reference) = &transfer.reference { p { (t!(v, "files-reference")) ": " (reference) } }
         @if let Some(metadata) = transfer.metadata.as_deref() { pre { (metadata) } }

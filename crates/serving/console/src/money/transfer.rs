@@ -306,7 +306,7 @@ pub(super) async fn show_transaction(v: Visitor, Path(id): Path<String>, params:
         (t!(v, "money-time"), v.time(transaction.timestamp)),
         (
             t!(v, "financial-date-stated"),
-            html! { @if let Some(day) = &text.accounting_date { (v.day(day)) } },
+            html! { @if let Some(day) = &text.accounting_date { (v.day(day)) } @if text.closing_entry { " · " (t!(v, "financial-closing-mark")) } },
         ),
         author_fact(&v, payment),
         (

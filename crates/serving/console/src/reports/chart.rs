@@ -86,7 +86,7 @@ pub(super) async fn upload(v: Visitor, request: Request) -> PageResult {
     let fields = html! {
         (form.carried())
         (ui::card(&t!(v, "confirm-title"), document::tables(&v, &changes, |_| None)))
-        p.actions { button.primary { (t!(v, "confirm")) } a.button href=(PATH) { (t!(v, "files-back")) } }
+        p.actions { button.primary { (t!(v, "confirm")) } a.button href=(PATH) { (t!(v, "financial-chart")) } }
     };
     Ok(v.page(&t!(v, "financial-chart"), multipart::form(&v, FILE_PATH, fields)))
 }

@@ -94,6 +94,7 @@ fn table(v: &Visitor, header: &Row, rows: &[Row], link: &impl Fn(RowKind) -> Opt
         @for row in rows {
             tr class=[(row.kind == RowKind::Summary).then_some("total")] {
                 @for (column, value) in row.cells.iter().enumerate() { (cell(v, value, link(row.kind).filter(|_| column == 0))) }
+                @for _ in row.cells.len()..header.cells.len() { td {} }
             }
         }
         @if rows.is_empty() { tr { td.muted colspan=(header.cells.len()) { (t!(v, "financial-empty")) } } }

@@ -50,15 +50,10 @@ impl Gateway {
     ) -> Result<Filtered<Vec<(TransferId, Date)>>, AuthError> {
         let (mut books, mut days) = (self.dated_books()?, Vec::new());
         for row in &self.lookup_transfers(request, ids).await?.items {
-            let transfer = &row.transfer;
-            self.await_read(
-                request.deadline,
-                books.load(transfer.timestamp, transfer.timestamp),
-            )
-            .await?;
             days.push((
-                transfer.id,
-                books.calendar.day_at(books.accounting_time(transfer)),
+                row.transfer.id,
+                self.await_read(request.deadline, books.day_of(&row.transfer))
+                    .await?,
             ));
         }
         Ok(Filtered(days))
@@ -111,6 +106,31 @@ impl Gateway {
             }
             _ => Ok(last_second),
         }
+    }
+
+    /// A new reversal cannot count before its original.
+    pub(super) async fn require_not_before(
+        &self,
+        request: Request<'_>,
+        date: Date,
+        original: &Transfer,
+        reversal: TransferId,
+    ) -> Result<(), AuthError> {
+        let day = self
+            .await_read(request.deadline, self.dated_books()?.day_of(original))
+            .await?;
+        if date < day
+            && matches!(
+                self.transfer_records(request.deadline, &[reversal]).await?[..],
+                [TransferRecord::Unused]
+            )
+        {
+            return Err(AuthError::invalid_field(
+                "/accounting_date",
+                format!("must not be before {day}, the day of the original"),
+            ));
+        }
+        Ok(())
     }
 
     /// Reports leave closing entries out, so only those who may close the books can mark one.

@@ -8,11 +8,13 @@ use super::{PaymentText, Payments};
 use crate::action::{CREATE_TRANSACTION, LOOKUP_TRANSFERS};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
+use controls::accounting_dates::DATE_MARKER;
 use jiff::civil::Date;
 use ledger::{
     ActorId, Code, CreateTransferResult, Posting, TransactionHead, Transfer, TransferFlags, TransferId,
 };
 use node::TransferRecord;
+use std::collections::HashMap;
 
 const ATTEMPTS_MAX: u32 = 8;
 /// The transfer code, as in the console's forms.
@@ -48,7 +50,10 @@ struct Chain {
 
 /// Released journals depend on this derivation. The top bit is clear, so shard 0 owns the id whatever shards are added.
 fn transaction_id(number: &str, attempt: u32) -> u128 {
-    let key = format!("\0journal entry {}", number.to_uppercase());
+    let key = format!(
+        "\0journal entry {}",
+        payments::accounting_files::canonical_number(number)
+    );
     wire::derive_id(ActorId(0), key.as_bytes(), attempt) >> 1
 }
 
@@ -87,6 +92,15 @@ impl Gateway {
         let refusal = |result: CreateTransferResult, control: Option<ledger::Control>| {
             EntryOutcome::Refused(control.map_or(result.name(), |it| it.name()).to_owned())
         };
+
+        let waiting = self.waiting_in_other_requests(&all.events);
+        for chain in &chains {
+            if let Some(proposal) = waiting.get(&chain.payments.events[0].id) {
+                outcomes[chain.position] = EntryOutcome::Refused(format!(
+                    "another file with this number waits as proposal {proposal}; withdraw that, or wait for its decision"
+                ));
+            }
+        }
 
         // As one chain, each entry sees the balances that those before it leave.
         let mut linked = all.clone();
@@ -137,6 +151,22 @@ impl Gateway {
             };
         }
         Ok(outcomes)
+    }
+
+    /// The proposal of each transfer that waits in a different request. Its approval would book the version that a file is meant to correct.
+    fn waiting_in_other_requests(&self, transfers: &[Transfer]) -> HashMap<TransferId, u64> {
+        let (controls, now) = (self.node.controls(), self.node.clock().trusted_now());
+        let open = controls
+            .proposals()
+            .filter(|it| it.is_open(now) && !it.is_review() && it.stored_transfers() != transfers);
+        let dated = open.flat_map(|proposal| {
+            let dated = proposal
+                .stored_transfers()
+                .iter()
+                .filter(|it| it.user_data_64 == DATE_MARKER);
+            dated.map(|it| (it.id, proposal.id))
+        });
+        dated.collect()
     }
 
     /// Adds the entry to `chains` if it is ready.
@@ -235,7 +265,7 @@ mod tests {
     #[test]
     fn the_id_of_an_entry_never_changes() {
         assert_eq!(
-            super::transaction_id("je-1", 0),
+            super::transaction_id("je-001", 0),
             92048482141302147260473091638942775851
         );
     }

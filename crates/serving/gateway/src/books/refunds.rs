@@ -7,7 +7,7 @@ use super::idempotency::KeyScope;
 use super::{FollowUp, HoldState, LegAmount, TransactionResult, TransferResults};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
-use controls::accounting_dates::{CLOSING_MARKER, DATE_MARKER};
+use controls::accounting_dates::{CLOSING_MARKER, DATE_MARKER, is_closing_entry};
 use ledger::{
     Amount, CreateTransferResult, RECORDS_SINCE, TransactionOutcome, Transfer, TransferFlags, TransferId,
 };
@@ -157,8 +157,15 @@ impl Gateway {
             key.ignores_amounts = is_reversal;
         }
         let mut stored_date = None;
+        if follow_up.accounting_date.is_none() && refunds.iter().any(|it| is_closing_entry(&it.original)) {
+            return Err(AuthError::invalid_field(
+                "/accounting_date",
+                "is needed, because only a dated reversal can undo a closing entry",
+            ));
+        }
         if let Some(date) = follow_up.accounting_date {
             self.require_rules(DATED_REFUNDS_SINCE)?;
+            Box::pin(self.require_not_before(request, date, &refunds[0].original, refunds[0].id)).await?;
             stored_date = Some(Box::pin(self.stored_date(request, date, refunds[0].id)).await?);
         }
         let originals: Vec<_> = refunds.iter().map(|refund| refund.original.id).collect();

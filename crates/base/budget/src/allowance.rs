@@ -153,6 +153,11 @@ impl Allowance {
         self.0.held().large.is_borrower
     }
 
+    /// Keeps the memory that is reserved.
+    pub(crate) fn stop_borrowing(&self) {
+        self.0.held().large.shrink_to(u64::MAX);
+    }
+
     pub fn phase(&self) -> Phase {
         match self.0.is_changing.load(Relaxed) {
             true => Phase::Changing,

@@ -18,7 +18,9 @@ mod tests;
 pub use allowance::{Allowance, Phase, RETRY_INTERVAL, WeakAllowance};
 pub use headroom::{Fullness, Occupant};
 pub use pools::{Budget, Class, Pool, Reservation, cache_bytes};
-pub use scope::{begin_changes, checkpoint, exempt, inherit, outside_request, pause, reserve};
+pub use scope::{
+    begin_changes, checkpoint, exempt, inherit, let_others_borrow, outside_request, pause, reserve,
+};
 pub use shares::{LIMIT_BYTES_MIN, Shares};
 
 /// Why the work of a request must stop.

@@ -162,3 +162,10 @@ pub fn outside_request<T>(work: impl FnOnce() -> T) -> T {
     let _outer = OuterScope(switch_scope(None));
     work()
 }
+
+/// Call this before waiting for a lock or a worker. Its holder may need to borrow memory to finish, which only one request can.
+pub fn let_others_borrow() {
+    if let Some(allowance) = Allowance::current() {
+        allowance.stop_borrowing();
+    }
+}

@@ -32,6 +32,17 @@ fn one_request_borrows_and_reads_never_take_the_memory_of_payments_or_small_requ
 }
 
 #[test]
+fn a_borrower_that_waits_for_a_lock_lets_its_holder_borrow() {
+    let budget = budget();
+    let [waiter, holder] = [(); 2].map(|()| read(budget));
+    assert_eq!(waiter.try_reserve(400 * MIB), Ok(true));
+    assert_eq!(holder.try_reserve(400 * MIB), Ok(false));
+    waiter.in_scope(let_others_borrow);
+    assert_eq!(holder.try_reserve(400 * MIB), Ok(true));
+    assert_eq!(budget.large_pool(Class::Other).used_bytes(), 800 * MIB);
+}
+
+#[test]
 fn a_request_is_refused_at_its_deadline_or_if_it_can_never_fit() {
     let budget = budget();
     assert!(matches!(

@@ -551,6 +551,7 @@ impl LedgerPort for GatewayPort {
             if !has_keys || is_held? {
                 break;
             }
+            budget::let_others_borrow();
             std::thread::sleep(LOCK_RETRY_INTERVAL);
         }
         self.locks = Some(HeldLocks {

@@ -43,6 +43,9 @@ impl Workers {
         let admitted = admitted.map_err(|_| ApiError::Overloaded {
             retry_after: RETRY_AFTER,
         })?;
+        if self.running.available_permits() == 0 {
+            budget::let_others_borrow();
+        }
         let running = tokio::time::timeout_at(deadline.into(), self.running.clone().acquire_owned()).await;
         let running = running.map_err(|_| ApiError::DeadlineExceeded)?;
         Ok(WorkerPermit {

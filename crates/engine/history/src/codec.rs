@@ -213,6 +213,18 @@ pub(crate) fn put_row(out: &mut RecordBytes, row: &Row, blob: Option<BlobRef>) {
     }
 }
 
+/// Reads only the debit and credit accounts of a row. A failed id has neither.
+pub(crate) fn take_row_accounts(bytes: &mut ByteReader<'_>) -> Option<Option<[u32; 2]>> {
+    let [presence_bits] = bytes.take()?;
+    match presence_bits & 3 {
+        kind if kind == RowKind::Burnt as u8 => return Some(None),
+        kind if kind == RowKind::Applied as u8 => _ = bytes.u128()?,
+        _ => {}
+    }
+    let (_flags, _code, _ledger) = (bytes.varint64()?, bytes.varint64()?, bytes.varint64()?);
+    Some(Some([bytes.varint_as()?, bytes.varint_as()?]))
+}
+
 /// Reads a row written by [`put_row`]. `account_id_of` maps an account number to its id.
 pub(crate) fn take_row(
     bytes: &mut ByteReader<'_>,

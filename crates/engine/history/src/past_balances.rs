@@ -3,11 +3,11 @@
 
 use crate::view::{RecordKind, RecordReader, View};
 use crate::{HistoryError, query};
-use ledger::{AccountNumber, Balances, RowKind, TimestampNs};
+use ledger::{AccountNumber, Balances, TimestampNs};
 use std::collections::HashMap;
 
 /// The scan continues while it finds one account in this many rows.
-const ROWS_PER_LOOKUP: usize = 64;
+const ROWS_PER_LOOKUP: usize = 128;
 /// The most rows that the scan reads without finding an account.
 const BUDGET_ROWS_MAX: usize = 4_096;
 
@@ -27,10 +27,11 @@ pub(crate) fn balances_at(
     while unread_rows > 0 && budget_rows > 0 && found.len() < accounts.len() {
         unread_rows -= 1;
         budget_rows -= 1;
-        let (row, _) = rows.row(unread_rows)?;
-        if row.kind == RowKind::Burnt {
+        let mut sides = rows.row_accounts(unread_rows)?.into_iter().flatten();
+        if !sides.any(|account| is_missing.get(account as usize) == Some(&true)) {
             continue;
         }
+        let (row, _) = rows.row(unread_rows)?;
         for (account, balances) in [
             (row.debit.0, row.debit_balances),
             (row.credit.0, row.credit_balances),

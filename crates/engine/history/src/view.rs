@@ -1,7 +1,7 @@
 //! The immutable view that a reader sees (files, memtables and published position), and record lookup by
 //! number and by timestamp.
 
-use crate::codec::{BlobRef, ByteReader, take_account, take_row};
+use crate::codec::{BlobRef, ByteReader, take_account, take_row, take_row_accounts};
 use crate::cover::Cover;
 use crate::extent::{Extent, PageDirectory};
 use crate::hash::KeyHasher;
@@ -263,6 +263,11 @@ impl<'v> RecordReader<'v> {
         let ids = &*self.view.account_ids;
         let (time, mut bytes) = self.record(number)?;
         take_row(&mut bytes, time, |account| ids.get(account)).ok_or_else(missing_record_error)
+    }
+
+    /// The numbers of a row's debit and credit accounts, without decoding the rest.
+    pub fn row_accounts(&mut self, number: u64) -> Result<Option<[u32; 2]>, HistoryError> {
+        take_row_accounts(&mut self.record(number)?.1).ok_or_else(missing_record_error)
     }
 
     pub fn account(&mut self, number: u64) -> Result<(Account, Option<BlobRef>), HistoryError> {

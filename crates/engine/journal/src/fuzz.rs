@@ -1,6 +1,6 @@
 //! The fuzzing entry point, which checks the decoder properties that must hold for any input.
 
-use crate::codec::{BODY_VERSION, decode};
+use crate::codec::{BODY_VERSION, decode, find_request};
 use crate::{Draft, HEADER_BYTES, Header};
 use ledger::TimestampNs;
 
@@ -22,6 +22,12 @@ pub fn fuzz_decode(bytes: &[u8]) -> bool {
         return false;
     };
     let block_timestamp = TimestampNs(1_000);
+    let search = find_request(
+        body,
+        BODY_VERSION,
+        block_timestamp,
+        TimestampNs(1_000 + u64::from(events_low)),
+    );
     let Ok((entries, leaves)) = decode(
         body,
         BODY_VERSION,
@@ -31,6 +37,7 @@ pub fn fuzz_decode(bytes: &[u8]) -> bool {
     ) else {
         return false;
     };
+    assert!(search.is_ok(), "the search fails in a valid body");
     let mut draft = Draft::new();
     for entry in &entries {
         draft.push_entry(entry);

@@ -36,7 +36,7 @@ pub use local::{
     CompactStatus, JournalWatch, LocalJournal, LocalOptions, LocalReader, PrepareStatus, Recovered,
     SegmentCompactor, SegmentPreparer, TornTail, has_segments,
 };
-pub use plain::{BookedTransfer, HASHED_FIELDS_BYTES, PlainBlock};
+pub use plain::{BookedTransfer, HASHED_FIELDS_BYTES, PlainBlock, TransferRequest};
 pub use pruned::{PrunedBlocks, PrunedRange};
 pub use read_only::{ReadOnlyJournal, shard_of};
 pub use shards::StepRecord;

@@ -39,6 +39,17 @@ pub struct BookedTransfer {
     pub result: CreateTransferResult,
 }
 
+/// A journal entry that submits transfers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TransferRequest {
+    /// Its sender.
+    pub actor: ActorId,
+    /// The timestamp of its first transfer.
+    pub first: TimestampNs,
+    /// The timestamp of its last transfer.
+    pub last: TimestampNs,
+}
+
 impl PlainBlock {
     /// Encodes a block again. The encoding is canonical, so the hash stays the same.
     #[must_use]

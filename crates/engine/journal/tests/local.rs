@@ -7,9 +7,9 @@ use common::{
 };
 use journal::{
     AppendError, Draft, Journal, JournalError, LocalJournal, LocalOptions, PrepareStatus, ShardId, Term,
-    WriterId,
+    TransferRequest, WriterId,
 };
-use ledger::{Height, TimestampNs};
+use ledger::{ActorId, Height, TimestampNs};
 use std::path::Path;
 use std::sync::Arc;
 use storage::faulty::{Fault, Operation};
@@ -59,6 +59,38 @@ fn blocks_read_back_unchanged_across_segments_and_reopens() {
         }
         drop(journal);
         assert_eq!(open().0.head(), head, "reopening recovers the same head");
+    }
+}
+
+#[test]
+fn a_request_is_found_by_the_time_of_any_of_its_transfers() {
+    let (mut journal, _) = open(&memory_storage(1)).unwrap();
+    let requests = [(1_000, 300), (1_300, 1), (2_000, 5)];
+    let mut block = Draft::new();
+    for (first, count) in requests {
+        let (command, outcome) = request(first.into(), count as usize);
+        let mut command = command.ledger_command().unwrap().clone();
+        command.actor = ActorId(first.into());
+        block.push(TimestampNs(first), &command.into(), &outcome);
+    }
+    journal.append(TERM, &mut block).unwrap();
+    let reader = journal.reader();
+    for at in [999, 1_000, 1_299, 1_300, 1_301, 2_000, 2_004, 2_005] {
+        let expected = requests
+            .iter()
+            .find(|(first, count)| (*first..first + count).contains(&at));
+        assert_eq!(
+            reader
+                .as_local()
+                .unwrap()
+                .find_request(Height(1), TimestampNs(at)),
+            expected.map(|&(first, count)| TransferRequest {
+                actor: ActorId(first.into()),
+                first: TimestampNs(first),
+                last: TimestampNs(first + count - 1),
+            }),
+            "{at}"
+        );
     }
 }
 

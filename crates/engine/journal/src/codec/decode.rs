@@ -97,13 +97,7 @@ pub(crate) fn decode(
     event_count: u32,
     block_timestamp: TimestampNs,
 ) -> Result<(Vec<Entry>, LeafBoundaries), DecodeError> {
-    let mut reader = Reader {
-        body_version: version,
-        bytes: body,
-        position: 0,
-        leaves: LeafBoundaries::default(),
-        event_count: 0,
-    };
+    let mut reader = Reader::new(body, version);
     let entries = reader
         .read_entries(entry_count, block_timestamp)
         .map_err(|problem| DecodeError {
@@ -134,13 +128,7 @@ pub(crate) fn decode_transfer_at(
     later_group: &[u8],
     index: usize,
 ) -> Result<crate::BookedTransfer, DecodeErrorKind> {
-    let mut reader = Reader {
-        body_version: header.body_version,
-        bytes: entry,
-        position: 0,
-        leaves: LeafBoundaries::default(),
-        event_count: 0,
-    };
+    let mut reader = Reader::new(entry, header.body_version);
     reader.read_replay_prefix()?;
     let (kind, actor, timestamp) = reader.read_entry_head(header.timestamp)?;
     if ![kind::CREATE_TRANSFERS, kind::APPLY_SCHEDULED, kind::REFUND].contains(&kind) {
@@ -167,6 +155,37 @@ pub(crate) fn decode_transfer_at(
     })
 }
 
+/// Finds the ordinary request that has a transfer stamped `at`. It decodes neither that request's transfers nor later entries.
+pub(crate) fn find_request(
+    body: &[u8],
+    version: u16,
+    block_timestamp: TimestampNs,
+    at: TimestampNs,
+) -> Result<Option<crate::TransferRequest>, DecodeErrorKind> {
+    let mut reader = Reader::new(body, version);
+    while reader.position < body.len() {
+        let start = reader.position;
+        let is_replayed = reader.read_replay_prefix()?.is_some();
+        let (kind, actor, first) = reader.read_entry_head(block_timestamp)?;
+        if first > at {
+            break;
+        }
+        if kind == kind::CREATE_TRANSFERS && !is_replayed {
+            let count = reader.varint(EVENTS_PER_REQUEST_MAX as u64)?;
+            if at.0 - first.0 < count {
+                return Ok(Some(crate::TransferRequest {
+                    actor: ActorId(actor),
+                    first,
+                    last: TimestampNs(first.0.saturating_add(count - 1)),
+                }));
+            }
+        }
+        reader.position = start;
+        reader.read_entry(block_timestamp)?;
+    }
+    Ok(None)
+}
+
 struct Reader<'a> {
     body_version: u16,
     bytes: &'a [u8],
@@ -180,7 +199,17 @@ struct Reader<'a> {
 const ENTRY_BYTES_MIN: usize = 2;
 const EVENT_BYTES_MIN: usize = 2;
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(bytes: &'a [u8], body_version: u16) -> Self {
+        Self {
+            body_version,
+            bytes,
+            position: 0,
+            leaves: LeafBoundaries::default(),
+            event_count: 0,
+        }
+    }
+
     fn read_entries(
         &mut self,
         count: u32,

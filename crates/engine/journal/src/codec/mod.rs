@@ -7,7 +7,7 @@ mod decode;
 mod encode;
 
 pub use decode::{DecodeError, DecodeErrorKind};
-pub(crate) use decode::{decode, decode_transfer_at};
+pub(crate) use decode::{decode, decode_transfer_at, find_request};
 pub(crate) use encode::{ByteSink, EventBuffer, put_account, put_result_codes, put_transfer};
 
 /// The first encoding version, which supports entry kinds up to `DESCRIBE_LEDGER`.

@@ -4,8 +4,8 @@ use super::index::{BlockIndex, SearchStart};
 use super::segment::{PAGE_BYTES, PageContent, Segment, disk_extent, segment_file_name};
 use crate::header::Header;
 use crate::{
-    Block, BlockDecryptor, BlockReader, BlockScan, Damage, EncryptedBlock, EncryptedBlockScan, Head,
-    JournalError, ShardId,
+    Block, BlockDecryptor, BlockReader, BlockScan, Damage, EncryptedBlock, EncryptedBlockScan, HEADER_BYTES,
+    Head, JournalError, ShardId, TransferRequest, codec,
 };
 use ledger::{Height, TimestampNs};
 use std::ops::RangeInclusive;
@@ -73,6 +73,19 @@ impl BlockReader for LocalReader {
 }
 
 impl LocalReader {
+    /// The ordinary request in a block that has a transfer stamped `at`. It is several times faster than reading a large block,
+    /// which is authenticated but not hashed. It finds nothing in a block that cannot be read.
+    #[must_use]
+    pub fn find_request(&self, height: Height, at: TimestampNs) -> Option<TransferRequest> {
+        let mut cursor = self.cursor(height, height, PAGE_BYTES);
+        let (mut segment, header) = cursor.seek().ok()?;
+        let extent = segment.checked_extent(cursor.offset, &header).ok()?;
+        let stored =
+            &segment.read_bytes(cursor.offset, extent).ok()?[HEADER_BYTES..][..header.stored_bytes()];
+        let body = cursor.decryptor.decrypt_body(&header, stored).ok()?;
+        codec::find_request(&body, header.body_version, header.timestamp, at).ok()?
+    }
+
     /// The segment that the writer has open stays readable after its file was lost, so that it can be archived.
     fn open_segment(&self, path: &Path, read_ahead: u64) -> Result<Segment, JournalError> {
         let open = self.index.last_write().clone().filter(|it| it.path == path);

@@ -169,6 +169,20 @@ impl BlockSources {
         }
     }
 
+    /// See [`journal::LocalReader::find_request`]. It finds nothing in another kind of journal.
+    pub(super) fn find_request(
+        &self,
+        height: Height,
+        at: ledger::TimestampNs,
+    ) -> Result<Option<journal::TransferRequest>, ReadError> {
+        let journal = self.journal.get();
+        let Some(local) = journal.as_local() else {
+            return Ok(None);
+        };
+        budget::reserve(2 * ASSUMED_BLOCK_BYTES).map_err(|_| ReadError::Unavailable)?;
+        Ok(local.find_request(height, at))
+    }
+
     /// Decrypts one of this writer's own blocks.
     fn decrypt_cached(&self, encrypted: &[u8]) -> Option<Arc<Block>> {
         let header = Header::decode(encrypted).ok()?;

@@ -31,7 +31,7 @@ const AUTHOR_BLOCKS_MAX: usize = 16;
 pub(super) struct SearchCache {
     /// Heights of blocks, by the timestamp of their first entry.
     heights: BTreeMap<TimestampNs, Height>,
-    /// Entries that schedule transfers, by their first timestamp: the last timestamp, and the author.
+    /// Entries that submit transfers, by their first timestamp: the last timestamp, and the author.
     authors: BTreeMap<TimestampNs, (TimestampNs, ActorId)>,
 }
 
@@ -151,6 +151,16 @@ impl JournalSearch {
         self.cache.lock().expect("the cache mutex is not poisoned")
     }
 
+    fn cache_with_room(&self) -> MutexGuard<'_, SearchCache> {
+        let mut cache = self.lock_cache();
+        if cache.heights.len().max(cache.authors.len())
+            >= CACHE_ENTRIES_MAX.min(budget::cache_bytes(10) / CACHE_ENTRY_BYTES)
+        {
+            *cache = SearchCache::default();
+        }
+        cache
+    }
+
     fn read_block(&mut self, height: Height) -> Result<Arc<Block>, ReadError> {
         if let Some(block) = self.last_block.as_ref().filter(|it| it.height == height) {
             return Ok(block.clone());
@@ -163,12 +173,7 @@ impl JournalSearch {
             .map(|entry| entry.results.event_count())
             .sum();
         self.events_read += events.max(BLOCK_COST_EVENTS);
-        let mut cache = self.lock_cache();
-        if cache.heights.len().max(cache.authors.len())
-            >= CACHE_ENTRIES_MAX.min(budget::cache_bytes(10) / CACHE_ENTRY_BYTES)
-        {
-            *cache = SearchCache::default();
-        }
+        let mut cache = self.cache_with_room();
         cache.heights.insert(block.timestamp, height);
         for entry in &block.entries {
             if transfers_with_results(entry)
@@ -250,6 +255,13 @@ impl JournalSearch {
             return Ok(author);
         }
         let newest = self.height_at(accepted_at)?;
+        if self.last_block.as_ref().is_none_or(|it| it.height != newest)
+            && let Some(request) = self.sources.find_request(newest, accepted_at)?
+        {
+            let mut cache = self.cache_with_room();
+            cache.authors.insert(request.first, (request.last, request.actor));
+            return Ok(request.actor);
+        }
         for height in (1..=newest.0).rev().take(AUTHOR_BLOCKS_MAX) {
             let block = self.read_block(Height(height))?;
             let mut earlier = block.entries.iter().filter(|it| it.timestamp <= accepted_at);

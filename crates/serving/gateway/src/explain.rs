@@ -17,6 +17,7 @@ pub struct TrialRequest {
     /// In minor units.
     pub amount: Option<u128>,
     pub code: Option<u16>,
+    pub backdated_days: Option<u16>,
     pub flags: Flags,
     pub debit: TrialAccount,
     pub credit: TrialAccount,
@@ -97,7 +98,7 @@ impl TrialRequest {
     #[must_use]
     pub fn event(&self) -> Event {
         Event {
-            backdated_days: 0,
+            backdated_days: self.backdated_days.unwrap_or(0),
             ledger: self.ledger.unwrap_or(0),
             amount: self.amount.unwrap_or(0),
             code: self.code.unwrap_or(0),
@@ -149,6 +150,7 @@ impl TrialRequest {
             ("resource", "") => self.ledger.is_some(),
             ("amount", _) => self.amount.is_some(),
             ("code", _) => self.code.is_some(),
+            ("backdated_days", _) => self.backdated_days.is_some(),
             ("debit", field) => self.debit.has_input(field),
             ("credit", field) => self.credit.has_input(field),
             ("account", field) => self.account.has_input(field),

@@ -42,6 +42,8 @@ pub(crate) struct ExplainPolicy {
     amount: Option<MinorUnits>,
     /// The transfer's code.
     code: Option<u32>,
+    /// How many days ago the accounting date ended: 1 for yesterday.
+    backdated_days: Option<u32>,
     /// Any of pending, post, void, balancing, closing, imported and scheduled.
     flags: Option<List<ShortText, FLAGS_MAX>>,
     /// The account that is debited.
@@ -91,9 +93,9 @@ fn invalid(pointer: &str, detail: &str) -> ApiError {
     ApiError::invalid_field(ErrorLocation::Pointer(pointer.to_owned()), detail)
 }
 
-fn parse_code(code: Option<u32>, pointer: &str) -> Result<Option<u16>, ApiError> {
-    let code = code.map(u16::try_from).transpose();
-    code.map_err(|_| invalid(pointer, "must be at most 65535"))
+fn parse_u16(number: Option<u32>, pointer: &str) -> Result<Option<u16>, ApiError> {
+    let number = number.map(u16::try_from).transpose();
+    number.map_err(|_| invalid(pointer, "must be at most 65535"))
 }
 
 fn parse_account(account: Option<ExplainedAccount>, field: &str) -> Result<TrialAccount, ApiError> {
@@ -101,7 +103,7 @@ fn parse_account(account: Option<ExplainedAccount>, field: &str) -> Result<Trial
     Ok(TrialAccount {
         id: account.id.map(|id| id.0),
         owner: account.owner.map(|owner| owner.0),
-        code: parse_code(account.code, &format!("/{field}/code"))?,
+        code: parse_u16(account.code, &format!("/{field}/code"))?,
     })
 }
 
@@ -134,7 +136,8 @@ async fn explain_policy(
     let trial = TrialRequest {
         ledger: body.ledger,
         amount: body.amount.map(|amount| amount.0),
-        code: parse_code(body.code, "/code")?,
+        code: parse_u16(body.code, "/code")?,
+        backdated_days: parse_u16(body.backdated_days, "/backdated_days")?,
         flags: parse_flags(&flags)?,
         debit: parse_account(body.debit, "debit")?,
         credit: parse_account(body.credit, "credit")?,

@@ -21,6 +21,9 @@ pub struct RequestSpec {
     /// The transfer's code.
     #[arg(long)]
     code: Option<u16>,
+    /// How many days ago the accounting date ended: 1 for yesterday.
+    #[arg(long)]
+    backdated_days: Option<u16>,
     /// A flag of the transfer or account. May be repeated.
     #[arg(long = "flag", value_name = "FLAG")]
     flags: Vec<Flag>,
@@ -106,6 +109,7 @@ impl RequestSpec {
             ledger: self.ledger,
             amount: self.amount,
             code: self.code,
+            backdated_days: self.backdated_days,
             flags: Flags {
                 pending: has_flag(Flag::Pending),
                 post: has_flag(Flag::Post),

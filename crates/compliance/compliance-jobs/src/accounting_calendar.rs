@@ -8,7 +8,7 @@ use controls::accounting_dates::{day_ending_with, stated_second};
 use controls::compliance::{Compliance, Period};
 use jiff::civil::{Date, DateTime, date};
 use jiff::tz::{Offset, TimeZone};
-use jiff::{SignedDuration, Timestamp};
+use jiff::{SignedDuration, Timestamp, ToSpan as _};
 use ledger::{TimestampNs, Transfer};
 use std::sync::Arc;
 
@@ -123,11 +123,30 @@ impl AccountingCalendar {
         self.end_of(day.yesterday().unwrap_or(day))
     }
 
-    /// The last nanosecond before the fiscal year that contains a time.
+    /// The last nanosecond before the fiscal year that contains `time`, in a report that ends at `report_end`.
+    ///
+    /// A sealed period keeps its year ends, so a change of the first month makes one year shorter or longer. A period that was closed
+    /// under earlier rules had no fiscal year, and takes that of the report.
     #[must_use]
-    pub fn before_fiscal_year(&self, time: TimestampNs, first_month: u8) -> TimestampNs {
-        let (day, month) = (self.day_at(time), first_month.clamp(1, 12) as i8);
-        self.before(date(day.year() - i16::from(day.month() < month), month, 1))
+    pub fn before_fiscal_year(&self, time: TimestampNs, report_end: TimestampNs) -> TimestampNs {
+        let first_month_at = |time: u64| {
+            let period = self.compliance().period_containing(time);
+            let is_unsealed = period.is_some_and(|it| it.days.is_none());
+            let settings_at = if is_unsealed { report_end.0 } else { time };
+            self.compliance().accounting_at(settings_at).first_month
+        };
+        let mut first = self.day_at(time).first_of_month();
+        loop {
+            let end = self.before(first);
+            if end.0 == 0
+                || [end.0, end.0 + 1]
+                    .map(first_month_at)
+                    .contains(&first.month().unsigned_abs())
+            {
+                return end;
+            }
+            first = first.saturating_sub(1.month());
+        }
     }
 
     /// The end of the stated second in a zone, for a transfer that was booked at this time.

@@ -205,6 +205,14 @@ impl Service {
         let mut draft = self
             .add_period(&import, draft, range, read_until, is_needed)
             .await?;
+        let mut dated = self.dated_books(self.own_calendar());
+        let range_end = dated.calendar.end_of(range.1);
+        for late in dated.booked_later(ledger::LedgerId(0), range_end).await? {
+            let is_on_account = [late.debit_account_id, late.credit_account_id].contains(&import.account);
+            if is_on_account && late.timestamp <= read_until && !book.knows_transfer(late.id.0) {
+                missing.insert(late.id.0);
+            }
+        }
         let missing: Vec<TransferId> = missing.into_iter().map(TransferId).collect();
         for ids in missing.chunks(EVENTS_PER_REQUEST_MAX) {
             let transfers = self.node.transfers(ids.to_vec()).await?;

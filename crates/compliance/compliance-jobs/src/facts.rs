@@ -31,9 +31,11 @@ impl Service {
         let open_cases = compliance.open_cases_before(u64::MAX);
         facts.compliance_cases = open_cases.map(|case| case.opened_at).collect();
         facts.reconciliation = self.reconciliation_facts(compliance, facts.now_ns);
+        let seals = self.seal_status();
         facts.last_period = compliance.periods().next_back().map(|(cutoff, period)| Period {
             cutoff_ns: *cutoff,
             has_trial_balance: period.trial_balance.is_some(),
+            broken_seals: (!seals.is_pending).then_some(seals.differing.len()),
         });
         facts.integrity = Integrity {
             is_violated: metrics.violations.iter().any(|it| it.load(Relaxed)),

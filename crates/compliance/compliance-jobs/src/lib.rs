@@ -20,6 +20,7 @@ mod names;
 mod periods;
 mod rescreen;
 mod screener;
+mod seal_checks;
 mod stats;
 
 pub use accounting_calendar::AccountingCalendar;
@@ -32,6 +33,7 @@ pub use names::names_somebody_new;
 pub use periods::{ClosedLedger, ClosedLine, DatedFigures};
 pub use rescreen::FINDINGS_PER_COMMAND;
 pub use screener::{Evidence, ListUpdate, PreparedUpdate, Screener, Subject, SubjectText, summarize_list};
+pub use seal_checks::SealStatus;
 
 use controls::Action;
 use controls::compliance::{ComplianceAction, ComplianceCase};
@@ -80,6 +82,7 @@ pub struct Service {
     lanes: screener::Lanes,
     is_monitor_live: AtomicBool,
     books: Mutex<books::Books>,
+    seal_results: seal_checks::Results,
     booked_texts: monitoring::BookedTexts,
     wakeup: Arc<Notify>,
     metrics: stats::Metrics,
@@ -97,6 +100,7 @@ impl Service {
             lanes: screener::Lanes::default(),
             is_monitor_live: AtomicBool::new(false),
             books: Mutex::default(),
+            seal_results: seal_checks::Results::default(),
             booked_texts: monitoring::BookedTexts::default(),
             wakeup: Arc::default(),
             metrics: stats::Metrics::default(),
@@ -123,6 +127,7 @@ impl Service {
         tasks.spawn(schedule("period-close"), self.clone(), |it| {
             it.run(it.complete_periods())
         });
+        tasks.spawn(long("seal-check"), self.clone(), |it| it.run(it.compare_seals()));
         tasks.spawn(
             schedule("reconciliation"),
             (self.clone(), None),

@@ -286,10 +286,18 @@ pub(crate) fn period_close(facts: &Facts) -> Verdict {
         return verdict(Off, "No period has been closed.");
     };
     let (age_s, cutoff) = (facts.age_s(period.cutoff_ns), format_time(period.cutoff_ns));
-    let (status, detail) = match period.has_trial_balance {
+    let (status, detail) = match (period.has_trial_balance, period.broken_seals) {
+        (_, Some(count @ 1..)) => (
+            Fail,
+            format!("History was lost. Periods that differ from their seals: {count}."),
+        ),
         _ if age_s > PERIOD_AGE_MAX_S => (Fail, format!("That was {} days ago.", age_s / DAY_S)),
-        false => verdict(Unknown, "Its trial balance is not computed yet."),
-        true => verdict(Pass, "Its trial balance is in the journal."),
+        (false, _) => verdict(Unknown, "Its trial balance is not computed yet."),
+        (true, None) => verdict(
+            Unknown,
+            "History was lost, and the books are not yet compared with the seals.",
+        ),
+        (true, Some(0)) => verdict(Pass, "Its trial balance is in the journal."),
     };
     (
         status,

@@ -190,6 +190,8 @@ pub struct Period {
     pub cutoff_ns: u64,
     /// Whether its trial balance is in the journal.
     pub has_trial_balance: bool,
+    /// How many closed periods differ from their seals, unless a comparison is outstanding.
+    pub broken_seals: Option<usize>,
 }
 
 /// The archive.

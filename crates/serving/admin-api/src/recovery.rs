@@ -44,10 +44,13 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
 fn status(state: &ApiState, call: &Call) -> RestResult<RecoveryStatus> {
     let controls = state.gateway.controls(call.auth_request())?;
     let recovery = controls.recovery();
+    let seals = state.gateway.seal_status();
     json_response(&RecoveryStatus {
         gaps: recovery.gaps().map(|(at, gap)| history_gap(*at, gap)).collect(),
         waiting: Uint64(recovery.waiting().len() as u64),
         replaying: recovery.is_replaying(),
+        differing_periods: seals.differing,
+        comparing_periods: seals.is_pending,
     })
 }
 

@@ -13,6 +13,12 @@ pub struct RecoveryStatus {
     pub waiting: Uint64,
     /// Whether a replay has begun and not ended.
     pub replaying: bool,
+    /// The closed periods whose figures differ from their seals.
+    #[serde(default)]
+    pub differing_periods: Vec<String>,
+    /// Whether some period has yet to be compared with its seal. That happens once no replay is in progress.
+    #[serde(default)]
+    pub comparing_periods: bool,
 }
 
 /// A period whose history is lost. Times are in nanoseconds since 1970.

@@ -106,6 +106,8 @@ pub struct PriorPeriod {
     pub from: Uint64,
     /// Its last time.
     pub to: Uint64,
+    /// The time zone of its days.
+    pub time_zone: String,
     /// The lines, in groups.
     pub sections: Vec<ReportSection>,
     /// Like the report's.

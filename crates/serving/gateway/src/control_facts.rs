@@ -66,6 +66,12 @@ impl Gateway {
         facts
     }
 
+    /// Which closed periods differ from their seals. It holds no figure, so whoever replays may see it.
+    #[must_use]
+    pub fn seal_status(&self) -> compliance::SealStatus {
+        self.compliance.seal_status()
+    }
+
     fn erasure_facts(&self, privacy: &Privacy) -> Option<Erasure> {
         let (keys, counts) = (privacy.keys()?, self.privacy.erasure_counts());
         Some(Erasure {

@@ -103,7 +103,7 @@ impl Layout<'_> {
         rows.extend(report.bank_name.clone().map(Row::note));
         rows.push(Row::note(format!(
             "{} ({})",
-            self.span(report.from, report.to, "%F %R"),
+            span(report.from, report.to, &report.time_zone, "%F %R"),
             report.time_zone
         )));
         rows.push(Row::note(self.label(
@@ -132,7 +132,7 @@ impl Layout<'_> {
                 Cell::Text(format!(
                     "{} {}",
                     self.label("prior"),
-                    self.span(it.from, it.to, "%F")
+                    span(it.from, it.to, &it.time_zone, "%F")
                 ))
             }));
             rows.push(header);
@@ -186,23 +186,8 @@ impl Layout<'_> {
         rows
     }
 
-    fn span(&self, from: Uint64, to: Uint64, format: &str) -> String {
-        match from.0 > 1 {
-            true => format!("{} – {}", self.time(from, format), self.time(to, format)),
-            false => self.time(to, format),
-        }
-    }
-
     fn label(&self, key: &str) -> String {
         (self.translate)(&format!("financial-{key}"))
-    }
-
-    fn time(&self, time: Uint64, format: &str) -> String {
-        let time = Timestamp::from_nanosecond(time.0.into()).unwrap_or_default();
-        match TimeZone::get(&self.report.time_zone) {
-            Ok(zone) => time.to_zoned(zone).strftime(format).to_string(),
-            Err(_) => format!("{time:.0}"),
-        }
     }
 
     fn money(&self, amount: SignedDecimal) -> Cell {
@@ -307,14 +292,14 @@ impl Layout<'_> {
         let mut cells = vec![
             Cell::Date(match entry.accounting_date.as_str() {
                 // An earlier release sends only the time.
-                "" => self.time(entry.accounting_time, "%F"),
+                "" => time_in_zone(entry.accounting_time, &self.report.time_zone, "%F"),
                 day => day.to_owned(),
             }),
             Cell::Text(marks + &entry.description),
             party(&entry.debit),
             party(&entry.credit),
             Cell::amount(entry.amount, self.report.scale.into()),
-            Cell::Date(self.time(entry.timestamp, "%F %R")),
+            Cell::Date(time_in_zone(entry.timestamp, &self.report.time_zone, "%F %R")),
         ];
         if self.has_ids {
             cells
@@ -332,5 +317,21 @@ impl Layout<'_> {
             kind: RowKind::Transfer(entry.transfer_id),
             cells,
         }
+    }
+}
+
+fn time_in_zone(time: Uint64, zone: &str, format: &str) -> String {
+    let time = Timestamp::from_nanosecond(time.0.into()).unwrap_or_default();
+    match TimeZone::get(zone) {
+        Ok(zone) => time.to_zoned(zone).strftime(format).to_string(),
+        Err(_) => format!("{time:.0}"),
+    }
+}
+
+fn span(from: Uint64, to: Uint64, zone: &str, format: &str) -> String {
+    let [first, last] = [from, to].map(|it| time_in_zone(it, zone, format));
+    match from.0 > 1 {
+        true => format!("{first} – {last}"),
+        false => last,
     }
 }

@@ -124,6 +124,18 @@ impl DescribeArgs {
         })
     }
 
+    /// The caller may lack the right to list them.
+    fn warn_of_other_ledgers(&self, remote: &mut GrpcClient) {
+        for other in remote.list_ledgers().unwrap_or_default() {
+            if other.ledger != self.ledger && other.currency.eq_ignore_ascii_case(&self.currency) {
+                eprintln!(
+                    "warning: ledger {} holds this currency too; no transfer connects the two, and commands now need a ledger's number",
+                    other.ledger
+                );
+            }
+        }
+    }
+
     fn run(&self, remote: &mut GrpcClient, scale: u8, json: bool) -> Result<bool> {
         let name = match &self.name {
             Some(name) => name.clone(),
@@ -149,6 +161,9 @@ impl DescribeArgs {
             .ok()
             .and_then(DescribeLedgerResult::from_code);
         let result = result.context("the node returned an unknown result")?;
+        if result == DescribeLedgerResult::Described {
+            self.warn_of_other_ledgers(remote);
+        }
         let value = json!({
             "result": result.name(),
             "ledger": self.ledger,

@@ -159,9 +159,13 @@ fn warnings(checklist: &CloseChecklist) -> Vec<String> {
             "warning: the last day has no exchange rate for",
             &checklist.currencies_without_rate,
         ),
-        checklist
-            .awaits_replay
-            .then(|| "warning: lost history has not been replayed in full".to_owned()),
+        listing(
+            "warning: these closed periods differ from their seals",
+            &checklist.differing_periods,
+        ),
+        checklist.awaits_replay.then(|| {
+            "warning: history was lost, and no complete replay is recorded; entries may be missing".to_owned()
+        }),
     ];
     lines.into_iter().flatten().collect()
 }
@@ -195,7 +199,9 @@ fn print_period(period: &ClosedPeriod, remote: &RemoteArgs) -> Result<()> {
     if let Some(seal) = &period.summary.seal {
         println!("seal {seal}");
         if period.differs_from_seal {
-            println!("THE BOOKS DIFFER FROM THE SEAL: lost history was not replayed in full");
+            println!(
+                "THE BOOKS DIFFER FROM THE SEAL: lost history is missing, or was replayed after the close"
+            );
         }
         print_figures(&period.figures, remote)?;
         println!("\nby booking time");

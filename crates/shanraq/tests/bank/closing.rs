@@ -193,9 +193,36 @@ fn a_closed_year_has_its_figures_and_keeps_them_through_settings_a_restore_and_i
     });
     assert_eq!(bank.admin.run("ledger period show 2020-04").code, 2);
     assert_eq!(report(bank, CLOSED_REPORTS[5])["differs_from_seal"], true);
-    assert_eq!(bank.replay().code, 0);
+    let may = "income-statement?ledger=978&from=2020-05-01&to=2020-05-31&prior=true";
+    assert_eq!(report(bank, may)["differs_from_seal"], true);
+    assert_eq!(recovery_warnings(bank), json!([true, ["2020-03", "2020-04"]]));
+    let controls = bank.admin.run("compliance report").stdout;
+    assert!(controls.contains("differ from their seals: 2"), "{controls}");
+
+    let operator = bank.environment.add_person("replaying", "operator");
+    let admin = std::mem::replace(&mut bank.admin, operator);
+    let replay = bank.replay();
+    bank.admin = admin;
+    assert_eq!(replay.code, 0, "{replay:?}");
+    assert_eq!(recovery_warnings(bank), json!([false, []]));
     assert_unchanged(bank);
     bank.check_closed_periods();
+
+    // The first year that starts in January follows the last sealed year end.
+    bank.change("PUT", "/v1/accounting-settings", &json!({ "first_month": 1 }));
+    let sheet = |day: &str| {
+        report(
+            bank,
+            &format!("balance-sheet?ledger=978&presentation=fiscal&to={day}"),
+        )
+    };
+    assert!(lines(&sheet("2020-12-31")).contains(&"equity year_result -1200".to_owned()));
+    assert!(lines(&sheet("2021-01-01")).contains(&"equity retained_earnings 800".to_owned()));
+}
+
+fn recovery_warnings(bank: &Bank) -> Value {
+    let checklist = bank.get("/v1/close-checklist?through=2020-05");
+    json!([checklist["awaits_replay"], checklist["differing_periods"]])
 }
 
 #[test]
@@ -301,6 +328,13 @@ fn an_open_month_keeps_its_dates_and_its_close_checks_codes_zones_and_proposals(
             refusal(&bank.teller.client, "POST", "/v1/transactions", &entry).starts_with(status),
             "{days}"
         );
+        let trial =
+            json!({ "name": bank.teller.name, "operation": "createTransaction", "backdated_days": days });
+        let explained = bank
+            .environment
+            .admin
+            .call("POST", "/v1/access/policies/explain", &trial);
+        assert_eq!(explained["allowed"], status == "200", "{explained}");
     }
 }
 

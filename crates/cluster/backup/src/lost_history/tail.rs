@@ -208,7 +208,12 @@ impl Tail {
     }
 
     fn add_rebooking(&mut self, times: Rebooking, encoded: &[u8]) {
-        let mut list = Rebooked::decode_list(encoded).unwrap_or_default();
+        let Some(mut list) = Rebooked::decode_list(encoded) else {
+            let change =
+                "recording the original days of replayed transfers, because the record is unreadable";
+            *self.undone.entry(change.to_owned()).or_default() += 1;
+            return;
+        };
         list.retain(|it| Some(it.transfer.timestamp.0) < self.first_lost_at);
         if !list.is_empty() {
             let carried = Rebooking {

@@ -8,7 +8,6 @@ mod ordinary;
 use crate::notice::{Notice, Notify};
 use crate::replay_list::{Batch, Part, ReplayList, ReplayRequest, Survey, transfer_id};
 use anyhow::{Context, Result, ensure};
-use api_types::compliance::periods::{ClosedPeriod, PeriodList};
 use api_types::recovery::{BeginReplay, EndReplay, RecoveryStatus};
 use remote::admin_client::AdminClient;
 use remote::books::BooksClient;
@@ -17,9 +16,12 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use std::collections::HashMap;
+use std::time::{Duration, Instant};
 use wire::v1 as proto;
 
 const PATH: &str = "/v1/recovery";
+const COMPARISON_TIMEOUT: Duration = Duration::from_mins(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The results of a batch, decoded so that an unknown one is an error.
 #[derive(Deserialize)]
@@ -318,7 +320,8 @@ impl Sender<'_> {
                 "the replay stays open. Remove the cause and run it again, or end it with --waive".to_owned(),
             )),
         }
-        if !is_partial {
+        // A replay that stays open has already failed.
+        if !is_partial && (!self.has_begun || self.replay.report.refused == 0) {
             match self.periods_that_differ() {
                 Ok(names) => {
                     for name in names {
@@ -328,29 +331,32 @@ impl Sender<'_> {
                         )));
                     }
                 }
-                // Ordinary requests may come from somebody who cannot read the periods.
+                // Ordinary requests may come from somebody who may not replay.
                 Err(_) if !self.has_begun => {}
                 Err(error) => {
                     self.replay.report.differences += 1;
                     self.replay.notify(Notice::Mismatch(format!(
-   "closed periods were not compared with their seals ({error:#}); check them with `shanraq ledger period show`"
- )));
+                        "closed periods were not compared with their seals ({error:#}); \
+                         check them with `shanraq ledger period show`"
+                    )));
                 }
             }
         }
         Ok(self.replay.report)
     }
 
+    /// Waits for the node's comparison.
     fn periods_that_differ(&self) -> Result<Vec<String>> {
-        let mut names = Vec::new();
-        let list = self.rest.get_as::<PeriodList>("/v1/periods")?.body;
-        for period in list.periods.into_iter().filter(|it| it.restored) {
-            let path = format!("/v1/periods/{}", period.cutoff);
-            if self.rest.get_as::<ClosedPeriod>(&path)?.body.differs_from_seal {
-                names.push(period.name);
+        let deadline = Instant::now() + COMPARISON_TIMEOUT;
+        loop {
+            let status = self.rest.get_as::<RecoveryStatus>(PATH)?.body;
+            if !status.comparing_periods {
+                return Ok(status.differing_periods);
             }
+            ensure!(!status.replaying, "a replay is still open");
+            ensure!(Instant::now() < deadline, "the node has not finished");
+            std::thread::sleep(POLL_INTERVAL);
         }
-        Ok(names)
     }
 }
 

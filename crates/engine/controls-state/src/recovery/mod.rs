@@ -125,6 +125,17 @@ impl Recovery {
         !self.replays.is_empty()
     }
 
+    /// Whether a replay is unfinished, or entries from this time on were lost and no transfer has been replayed since.
+    #[must_use]
+    pub fn may_lack_entries_from(&self, time: u64) -> bool {
+        let is_unreplayed = |(at, gap): (&u64, &Gap)| {
+            gap.known_until > gap.after
+                && gap.known_until >= time
+                && self.rebookings.range(*at..).all(|(_, it)| it.is_carried)
+        };
+        self.is_replaying() || !self.waiting.is_empty() || self.gaps().any(is_unreplayed)
+    }
+
     pub(crate) fn begin_replay(&mut self, user: u64, list: &ReplayList) {
         self.replays.insert_mut(user, list.clone());
     }

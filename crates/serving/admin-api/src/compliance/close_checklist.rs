@@ -128,7 +128,7 @@ pub(super) async fn read(state: &ApiState, call: &Call, cutoff: u64) -> Result<C
         .map(|(cutoff, _)| *cutoff)
         .rfind(|it| *it < cutoff);
     let dated = controls.proposals_dated_before(cutoff, calendar.offset_at(end), now);
-    let recovery = controls.recovery();
+    within(call, service.compare_seals()).await?;
     Ok(CloseChecklist {
         from: Uint64(previous.unwrap_or(1)),
         cutoff: Uint64(cutoff),
@@ -144,6 +144,7 @@ pub(super) async fn read(state: &ApiState, call: &Call, cutoff: u64) -> Result<C
         dated_proposals: dated.map(|it| Uint64(it.id)).collect(),
         accounts_with_breaks,
         currencies_without_rate: Vec::from_iter(currencies_without_rate),
-        awaits_replay: recovery.is_replaying() || recovery.waiting().len() > 0,
+        awaits_replay: controls.recovery().may_lack_entries_from(previous.unwrap_or(0)),
+        differing_periods: service.seal_status().differing,
     })
 }

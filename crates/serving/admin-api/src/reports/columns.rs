@@ -114,6 +114,14 @@ impl<'a> Columns<'a> {
         let Some(prior) = self.prior(span).filter(|it| has_prior && it.to.0 > 0) else {
             return Ok(());
         };
+        for ledger in &self.ledgers {
+            let (gateway, request) = (&self.state.gateway, self.call.auth_request());
+            report.differs_from_seal |= gateway
+                .differs_from_seal(request, ledger.ledger, prior.to)
+                .await?;
+        }
+        report.closed &= !report.differs_from_seal;
+        let time_zone = crate::compliance::time_zone::name_at(self.state, self.calendar, prior.to)?;
         report.prior = match self.read(prior).await {
             // A rate is missing.
             Err(ApiError::ComplianceRefused(_)) => None,
@@ -121,6 +129,7 @@ impl<'a> Columns<'a> {
                 Some(PriorPeriod {
                     from: Uint64(prior.after.0 + 1),
                     to: Uint64(prior.to.0),
+                    time_zone,
                     sections: it.sections,
                     result: it.result,
                 })
@@ -129,17 +138,12 @@ impl<'a> Columns<'a> {
         Ok(())
     }
 
-    fn before_fiscal_year(&self, time: TimestampNs, settings_at: TimestampNs) -> TimestampNs {
-        let settings = self.calendar.compliance().accounting_at(settings_at.0);
-        self.calendar.before_fiscal_year(time, settings.first_month)
-    }
-
     /// A period that starts with a month is compared with whole months.
     fn prior(&self, Span { after, to }: Span) -> Option<Span> {
         if self.kind == ReportKind::BalanceSheet {
             return Some(Span {
                 after,
-                to: self.before_fiscal_year(to, to),
+                to: self.calendar.before_fiscal_year(to, to),
             });
         }
         let [first, last] = [TimestampNs(after.0 + 1), to].map(|it| self.calendar.day_at(it));
@@ -189,9 +193,10 @@ impl<'a> Columns<'a> {
     }
 
     async fn movements(&self, span: Span, column: &mut Column) -> Result<Vec<sections::Line>, ApiError> {
-        let before_year = self
-            .is_fiscal
-            .then(|| self.before_fiscal_year(TimestampNs(span.after.0 + 1), span.to));
+        let before_year = self.is_fiscal.then(|| {
+            self.calendar
+                .before_fiscal_year(TimestampNs(span.after.0 + 1), span.to)
+        });
         let cuts = [span.after, span.to].into_iter().chain(before_year).collect();
         let figures = self.figures(self.ledgers[0].ledger, cuts).await?;
         column.is_restricted = figures.is_restricted;
@@ -215,7 +220,7 @@ impl<'a> Columns<'a> {
     async fn statement(&self, span: Span, column: &mut Column) -> Result<Statement, ApiError> {
         let is_balance_sheet = self.kind == ReportKind::BalanceSheet;
         let start = match is_balance_sheet {
-            true => self.before_fiscal_year(span.to, span.to),
+            true => self.calendar.before_fiscal_year(span.to, span.to),
             false => span.after,
         };
         let mut statement = Statement::default();

@@ -49,10 +49,9 @@ pub(super) async fn fill(
     if matches!(scope.cursor, Some(ReportCursor::At(time, _)) if time > scope.to) {
         return Err(ApiError::invalid_parameter("page", INVALID_PAGE_TOKEN));
     }
-    let first_month = calendar.compliance().accounting_at(scope.to.0).first_month;
     scope.before_year = query
         .is_fiscal
-        .then(|| calendar.before_fiscal_year(scope.from, first_month));
+        .then(|| calendar.before_fiscal_year(scope.from, scope.to));
     let chart = calendar.compliance().chart_at(scope.to.0);
     if kind == ReportKind::GeneralLedger {
         let page = gateway.report_entries(request, scope).await?.into_inner();

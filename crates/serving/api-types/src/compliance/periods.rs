@@ -89,8 +89,10 @@ pub struct CloseChecklist {
     pub accounts_with_breaks: Vec<Decimal>,
     /// The currencies with entries that have no rate for the last day, if there is a reporting currency.
     pub currencies_without_rate: Vec<String>,
-    /// Whether a replay of lost history is in progress or awaited.
+    /// Whether the period may lack entries of lost history, because its replay has not begun or not ended.
     pub awaits_replay: bool,
+    /// The closed periods whose figures differ from their seals. This period opens with those figures.
+    pub differing_periods: Vec<String>,
 }
 
 /// One ledger's trial balance at a cut-off.

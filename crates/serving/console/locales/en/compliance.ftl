@@ -256,5 +256,6 @@ period-check-no-chart = There is no chart of accounts, so this period will never
 period-check-proposals = These proposals are dated in the period and still wait. The close makes them outdated:
 period-check-breaks = These clearing accounts have open breaks:
 period-check-rates = These currencies have no rate for the last day. The close fixes the latest earlier one, if any:
-period-check-replay = Lost history has not been replayed in full, so entries may be missing.
+period-check-replay = History was lost, and no complete replay is recorded, so entries may be missing.
+period-check-seals = These closed periods differ from their seals, and this period opens with their figures:
 period-check-clear = No dated proposal waits, and no break is open.

@@ -3,7 +3,7 @@
 accounts = Accounts
 account = Account
 account-number = IBAN or alias
-account-unnamed = Account { $id }
+account-unnamed = Account { $id } (code { $code })
 account-hidden = Hidden account
 account-closed = Closed
 accounts-empty = There are no accounts to show.

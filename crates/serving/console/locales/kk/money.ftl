@@ -3,7 +3,7 @@
 accounts = Шоттар
 account = Шот
 account-number = IBAN немесе бүркеншік ат
-account-unnamed = Шот { $id }
+account-unnamed = Шот { $id } (код { $code })
 account-hidden = Жасырын шот
 account-closed = Жабық
 accounts-empty = Көрсететін шот жоқ.

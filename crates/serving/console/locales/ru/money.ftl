@@ -3,7 +3,7 @@
 accounts = Счета
 account = Счёт
 account-number = IBAN или псевдоним
-account-unnamed = Счёт { $id }
+account-unnamed = Счёт { $id } (код { $code })
 account-hidden = Скрытый счёт
 account-closed = Закрыт
 accounts-empty = Счетов пока нет.

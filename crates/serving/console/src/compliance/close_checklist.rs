@@ -53,6 +53,9 @@ pub(super) async fn render(v: &Visitor, checklist: &CloseChecklist) -> Result<Ma
         @if !checklist.currencies_without_rate.is_empty() {
             (item(Tone::Warn, "rates", html! { " " (checklist.currencies_without_rate.join(", ")) }))
         }
+        @if !checklist.differing_periods.is_empty() {
+            (item(Tone::Warn, "seals", html! { " " bdi { (checklist.differing_periods.join(", ")) } }))
+        }
         @if checklist.awaits_replay { (item(Tone::Warn, "replay", html! {})) }
     };
     let mut cards = vec![ui::card(

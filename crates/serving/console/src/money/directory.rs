@@ -147,7 +147,12 @@ pub(crate) fn account_name(v: &Visitor, account: &StoredAccount) -> String {
     match names.into_iter().find(|name| !name.trim().is_empty()) {
         Some(name) => name.to_owned(),
         None if is_probe(account.ledger) => t!(v, "probe-account"),
-        None => t!(v, "account-unnamed", id = short_id(account.id)),
+        None => t!(
+            v,
+            "account-unnamed",
+            id = short_id(account.id),
+            code = account.code.to_string()
+        ),
     }
 }
 

@@ -109,6 +109,8 @@ fn cell(v: &Visitor, cell: &Cell, link: Option<String>) -> Markup {
             html! { td.number { (v.amount(number.replace('.', ""), scale)) } }
         }
         (Cell::Text(text) | Cell::Date(text), Some(link)) => html! { td { a href=(link) { (text) } } },
+        // A narrow column may break other text anywhere.
+        (Cell::Text(code), None) if code.parse::<u16>().is_ok() => html! { td { (code) } },
         (Cell::Text(text) | Cell::Date(text), None) => html! { td { bdi { (text) } } },
     }
 }

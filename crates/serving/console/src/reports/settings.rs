@@ -25,10 +25,14 @@ pub(super) async fn save(v: Visitor, form: Params) -> PageResult {
         };
         v.put(SETTINGS_API, &settings).await
     } else {
-        // A comma is a decimal mark only where the language writes it so.
-        let rate = match v.language {
-            crate::i18n::Language::English => form.get("rate").to_owned(),
-            _ => form.get("rate").replace(',', "."),
+        let typed = form.get("rate").trim();
+        let may_group_thousands = matches!(v.language, crate::i18n::Language::English)
+            && typed
+                .split_once(',')
+                .is_some_and(|(whole, rest)| whole != "0" && rest.len() == 3);
+        let rate = match may_group_thousands {
+            true => typed.to_owned(),
+            false => typed.replace(',', "."),
         };
         let rates = vec![ExchangeRate {
             currency: form.get("currency").into(),

@@ -86,3 +86,26 @@ async fn an_import_that_is_journaled_in_parts_is_read_back_whole() {
     assert_eq!(book["summary"]["open_breaks"], 1_499);
     assert_eq!(book["balance"]["unexplained_difference"], "0");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transfer_matches_on_its_accounting_date_however_late_it_was_booked() {
+    let bank = Bank::with_accounts().await;
+    let key = &bank.root_key;
+    bank.put(
+        key,
+        "/v1/ledgers/978",
+        json!({ "name": "Euro", "currency": "EUR", "scale": 2 }),
+    )
+    .await
+    .ok();
+    let posting =
+        |id: &str, side: &str| json!({ "account_id": id, "ledger": 978, "side": side, "amount": "100" });
+    let entry = json!({ "id": "7", "code": 1, "accounting_date": "2020-03-10", "postings": [posting("1", "debit"), posting("2", "credit")] });
+    bank.post(key, "/v1/transactions", entry).await.ok();
+    let file = b":20:D\n:25:1\n:60F:C200310EUR0,00\n:61:200310C1,00NTRFNONREF\n:62F:C200310EUR1,00\n-\n";
+    let import = send_file(&bank.server, key, "/v1/reconciliations/1/statements", file)
+        .await
+        .ok();
+    assert_eq!(import["matched_by_amount"], 1, "{import}");
+    assert_eq!(import["balance"]["unexplained_difference"], "0");
+}

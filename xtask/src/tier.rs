@@ -33,7 +33,8 @@ const CLUSTER_TESTS: &str = "test(/^system::(encrypted_cluster|failover)::/)";
 const BANK_SEEDS: &str = "test(=bank::seeds_agree_with_the_model)";
 /// The property tests that run more seeds if `SHANRAQ_LONG` is 1.
 const PROPERTY_TESTS: &str = "package(shanraq-ledger) and test(/^random_histories::/) \
-    or package(state) and test(/^compliance::/) or package(sql-projection) and test(/^histories::/)";
+    or package(state) and test(/^compliance::/) or package(sql-projection) and test(/^histories::/) \
+    or package(shanraq) and test(/^bank::hledger::/)";
 const VAULT_TESTS: &str = "(package(shanraq) and test(/^command_line::.*_vault_/))";
 /// Of the ignored tests, these need root.
 const SYSTEM_TESTS: &str = "(test(/^system::|_by_root_/) or package(local-cluster))";
@@ -112,7 +113,7 @@ pub fn test_resources() -> Result<()> {
 /// Runs all seeds of the property tests whose first seeds the merge gate runs.
 pub fn test_properties() -> Result<()> {
     setup::install()?;
-    let targets = Targets::all_tests(&["shanraq-ledger", "state", "sql-projection"]);
+    let targets = Targets::all_tests(&["shanraq-ledger", "state", "sql-projection", "shanraq"]);
     let mut command = nextest_command("properties", &targets, PROPERTY_TESTS, "all")?;
     run(command.args(["--profile", "long"]).env("SHANRAQ_LONG", "1"))
 }

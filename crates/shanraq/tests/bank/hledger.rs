@@ -244,12 +244,7 @@ fn compare(seed: u64) {
 
 #[test]
 #[ignore = "needs hledger"]
-fn the_reports_of_a_random_history_equal_those_of_hledger() {
-    compare(0);
-}
-
-#[test]
-#[ignore = "needs hledger"]
-fn manual_twenty_histories_equal_those_of_hledger() {
-    (1..=20).for_each(compare);
+fn the_reports_of_random_histories_equal_those_of_hledger() {
+    let is_long_run = std::env::var_os("SHANRAQ_LONG").is_some();
+    (0..if is_long_run { 20 } else { 1 }).for_each(compare);
 }

@@ -1194,6 +1194,9 @@ type QueryPayments struct {
 	// State The current state. Unless it is `booked`, the other conditions apply to the hold or to the refunded transfer.
 	State QueryPaymentsState `json:"state,omitempty,omitzero"`
 
+	// Text Part of the reference, or of a party's name or account number that the metadata states. Case, accents, spaces and punctuation are ignored. It has no index.
+	Text string `json:"text,omitempty,omitzero"`
+
 	// TimestampMax The latest time, in nanoseconds since 1970.
 	TimestampMax Uint64 `json:"timestamp_max,omitempty,omitzero"`
 
@@ -1400,6 +1403,9 @@ type StoredTransfer struct {
 
 	// Amount The amount moved or held, in minor units.
 	Amount Uint128 `json:"amount"`
+
+	// ClosingEntry True if it is marked as closing a year.
+	ClosingEntry bool `json:"closing_entry,omitempty,omitzero"`
 
 	// Code The user-defined transfer category.
 	Code uint16 `json:"code"`

@@ -426,6 +426,8 @@ export interface components {
       incomplete?: boolean;
       /** @description The day that it states for the financial reports, such as 2026-11-30. */
       accounting_date?: string;
+      /** @description True if it is marked as closing a year. */
+      closing_entry?: boolean;
       /** @description True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states. */
       pooled?: boolean;
     };
@@ -926,6 +928,8 @@ export interface components {
     QueryPayments: {
       /** @description The whole reference, exactly as it was booked. */
       reference?: string;
+      /** @description Part of the reference, or of a party's name or account number that the metadata states. Case, accents, spaces and punctuation are ignored. It has no index. */
+      text?: string;
       /**
        * Format: int64
        * @description The ledger's number.

@@ -863,6 +863,10 @@ class QueryPayments(RequestModel):
     """
     The whole reference, exactly as it was booked.
     """
+    text: str | None = None
+    """
+    Part of the reference, or of a party's name or account number that the metadata states. Case, accents, spaces and punctuation are ignored. It has no index.
+    """
     ledger: U32 | None = None
     """
     The ledger's number.
@@ -1338,6 +1342,10 @@ class StoredTransfer(ResponseModel):
     accounting_date: str | None = None
     """
     The day that it states for the financial reports, such as 2026-11-30.
+    """
+    closing_entry: bool | None = None
+    """
+    True if it is marked as closing a year.
     """
     pooled: bool | None = None
     """

@@ -206,7 +206,7 @@ fn compare(seed: u64) {
     bank.change(
         "PUT",
         "/v1/accounting-settings",
-        &json!({ "first_month": first_month }),
+        &json!({ "first_month": first_month, "bank_name": "Tulpar Bank" }),
     );
     let ledgers =
         [(EUR, "EUR"), (USD, "USD")].map(|(ledger, currency)| open(&mut bank, ledger, currency, CODES));

@@ -66,7 +66,7 @@ impl Gateway {
         facts
     }
 
-    /// Which closed periods differ from their seals. It holds no figure, so whoever replays may see it.
+    /// Which closed periods differ from their seals. It contains no amounts, so the `replay` permission is enough to read it.
     #[must_use]
     pub fn seal_status(&self) -> compliance::SealStatus {
         self.compliance.seal_status()

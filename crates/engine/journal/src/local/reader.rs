@@ -73,8 +73,8 @@ impl BlockReader for LocalReader {
 }
 
 impl LocalReader {
-    /// The ordinary request in a block that has a transfer stamped `at`. It is several times faster than reading a large block,
-    /// which is authenticated but not hashed. It finds nothing in a block that cannot be read.
+    /// The ordinary request in a block that has a transfer stamped `at`. It authenticates the block but does not hash it, so it is
+    /// several times faster than reading a large one. It finds nothing in a block that cannot be read.
     #[must_use]
     pub fn find_request(&self, height: Height, at: TimestampNs) -> Option<TransferRequest> {
         let mut cursor = self.cursor(height, height, PAGE_BYTES);

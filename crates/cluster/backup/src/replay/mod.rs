@@ -8,6 +8,7 @@ mod ordinary;
 use crate::notice::{Notice, Notify};
 use crate::replay_list::{Batch, Part, ReplayList, ReplayRequest, Survey, transfer_id};
 use anyhow::{Context, Result, ensure};
+use api_types::compliance::periods::{ClosedPeriod, PeriodList};
 use api_types::recovery::{BeginReplay, EndReplay, RecoveryStatus};
 use remote::admin_client::AdminClient;
 use remote::books::BooksClient;
@@ -322,7 +323,11 @@ impl Sender<'_> {
         }
         // A replay that stays open has already failed.
         if !is_partial && (!self.has_begun || self.replay.report.refused == 0) {
-            match self.periods_that_differ() {
+            let compared = match self.periods_that_differ() {
+                Err(_) if !self.has_begun => self.readable_periods_that_differ(),
+                compared => compared,
+            };
+            match compared {
                 Ok(names) => {
                     for name in names {
                         self.replay.report.differences += 1;
@@ -331,7 +336,7 @@ impl Sender<'_> {
                         )));
                     }
                 }
-                // Ordinary requests may come from somebody who may not replay.
+                // Ordinary requests may come from somebody who may neither replay nor read the periods.
                 Err(_) if !self.has_begun => {}
                 Err(error) => {
                     self.replay.report.differences += 1;
@@ -343,6 +348,19 @@ impl Sender<'_> {
             }
         }
         Ok(self.replay.report)
+    }
+
+    /// For a caller who may read the books, but may not replay.
+    fn readable_periods_that_differ(&self) -> Result<Vec<String>> {
+        let mut names = Vec::new();
+        let list = self.rest.get_as::<PeriodList>("/v1/periods")?.body;
+        for period in list.periods.into_iter().filter(|it| it.restored) {
+            let path = format!("/v1/periods/{}", period.cutoff);
+            if self.rest.get_as::<ClosedPeriod>(&path)?.body.differs_from_seal {
+                names.push(period.name);
+            }
+        }
+        Ok(names)
     }
 
     /// Waits for the node's comparison.

@@ -3,7 +3,7 @@
 //! Machines are noisy, so the versions run in pairs, and only the ratio within a pair counts. The current version
 //! generates the load for both servers.
 
-mod commands;
+pub(crate) mod commands;
 
 use crate::replicated;
 use anyhow::{Context, Result, ensure};

@@ -1,25 +1,32 @@
 //! `cargo xtask dist`: builds the `dist` profile with link-time and profile-guided optimization (PGO).
 
+use crate::compare::commands;
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::binary;
 use tooling::conda;
-use tooling::node::Node;
 use tooling::process::{self, capture, cargo, target_folder};
 
 /// The instrumented binary writes here. The path is fixed so that its build is cached, and public because a cluster
 /// runs as the user `postgres`.
 const RAW_PROFILES: &str = "/var/tmp/shanraq-pgo";
+/// The servers of the training runs need a real disk.
+const DATA_DIRECTORY: &str = "/var/tmp";
 /// The arguments of `shanraq bench` for each training run.
 const TRAINING: &[&str] = &[
-    "--workload=batch --transfers=1000000",
-    "--workload=reads --transfers=1000000",
-    "--workload=payments --transfers=100000 --named-percent=50",
-    "--workload=rest --transfers=200000",
-    "--workload=unary --transfers=100000",
-    "--workload=single --transfers=10000",
+    "--workload=real-payments --all-controls --accounts=200000 --transfers=600000",
+    "--workload=real-payments --all-controls --accounts=10000 --transfers=60000 --variant=remittance",
+    "--workload=real-payments --all-controls --accounts=10000 --transfers=20000 --variant=single",
+    "--workload=batch --transfers=2000000",
+    "--workload=batch-random --transfers=2000000",
+    "--workload=calls --transfers=1000000",
+    "--workload=reads --transfers=500000",
+    "--workload=financial-reports --transfers=500000",
+    "--workload=rest --transfers=300000",
+    "--workload=unary --transfers=200000",
+    "--workload=single --transfers=20000",
     "--workload=two-phase --rate=20000 --seconds=5",
 ];
 
@@ -85,17 +92,18 @@ fn train(instrumented: &Path, options: &Options) -> Result<()> {
         fs::remove_dir_all(RAW_PROFILES)?;
     }
     fs::create_dir(RAW_PROFILES)?;
-    // Only a clean exit writes a profile, and the benchmark would kill a server of its own.
-    let node = Node::start(instrumented)?;
     for arguments in TRAINING {
-        let mut bench = Command::new(instrumented);
+        // With this variable, a benchmark stops its server cleanly, so that the server writes its profile too.
         process::run(
-            bench
-                .args(["bench", "--json", "--address", &node.address])
+            Command::new(instrumented)
+                .env("LLVM_PROFILE_FILE", format!("{RAW_PROFILES}/default_%m.profraw"))
+                .args(["bench", "--json", "--directory", DATA_DIRECTORY])
                 .args(arguments.split(' ')),
         )?;
     }
-    node.stop()?;
+    let folder = tempfile::tempdir_in(DATA_DIRECTORY)?;
+    commands::import(instrumented, folder.path())?;
+    commands::restore(instrumented, instrumented, folder.path())?;
     if options.cluster {
         process::run(Command::new("chown").args(["-R", "postgres:", RAW_PROFILES]))?;
         let checks = binary::build_debug("checks")?;

@@ -6,6 +6,7 @@ use super::{BenchArgs, TlsMode, tls_overhead};
 use anyhow::{Context, Result, bail, ensure};
 use connect::{Outbound, Secret, Tls, Token};
 use remote::admin_client::AdminClient;
+use rustix::process::{Pid, Signal, kill_process};
 use server::Listening;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -242,8 +243,15 @@ impl BenchServer {
 
 impl Drop for ServerProcess {
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        // An instrumented binary writes its profile only when it exits by itself.
+        let signal = match std::env::var_os("LLVM_PROFILE_FILE") {
+            Some(_) => Signal::TERM,
+            None => Signal::KILL,
+        };
+        if let Ok(None) = self.child.try_wait() {
+            let _ = kill_process(Pid::from_child(&self.child), signal);
+            let _ = self.child.wait();
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 import time
 
 from cases_operations import expect_totals, postings
-from faults import DROP, FORBIDDEN, UNAVAILABLE, scripted
+from faults import DROP, FORBIDDEN, RESET, UNAVAILABLE, Fault, scripted
 from nodes import HANG_GUARD_S, Json, ScreeningNode, WebhookNode, require
 from scenario import SCREENING, WITH_WEBHOOKS, Scenario, case, expect, new_id
 
@@ -18,7 +18,8 @@ class Order:
 
     def __init__(self, s: Scenario) -> None:
         self.s, self.id, self.buyer = s, new_id(), s.unchecked_account()
-        split = postings(self.buyer, {s.unchecked_account(): 90, s.unchecked_account(): 10})
+        self.seller, self.fees = s.unchecked_account(), s.unchecked_account()
+        split = postings(self.buyer, {self.seller: 90, self.fees: 10})
         expect(
             after_a_lost_response(s, "transaction", id=self.id, code=1, postings=split, pending=True), "done"
         )
@@ -44,6 +45,40 @@ def a_held_transaction_is_captured_refunded_and_reversed_once(s: Scenario) -> No
     order.advance("capture", [45, 5], "booked", paid=50)
     order.advance("refund", [9, 1], "partly_refunded", paid=40)
     order.advance("reverse", None, "refunded", paid=0)
+
+
+@case(WITH_WEBHOOKS)
+def a_key_and_one_amount_suffice_to_capture_and_refund_an_order(s: Scenario) -> None:
+    order = Order(s)
+    for verb, portion in [
+        ("capture", {"amount": "50"}),
+        ("refund", {"amount": "20"}),
+        ("refund", {"accounts": [{"account_id": order.seller, "amount": "7"}]}),
+    ]:
+        fields = {"transaction_id": order.id, "idempotency_key": new_id(), **portion}
+        first = after_a_lost_response(s, f"{verb}_transaction", **fields)
+        expect(first, "done")
+        expect(s.call(f"{verb}_transaction", **fields), "done", id=first["id"])
+        require(s.node.find(f"/v1/transactions/{first['id']}"), f"{first} names no transaction")
+    expect_totals(s, order.seller, balance="20")
+    expect_totals(s, order.fees, balance="3")
+
+
+@case(WITH_WEBHOOKS)
+def a_refund_that_a_delayed_attempt_could_still_book_is_unknown(s: Scenario) -> None:
+    order = Order(s)
+    expect(order.follow_up("reverse"), "not_done", result="transfer_not_refundable")
+    s.proxy.follow(scripted(RESET))
+    expect(order.follow_up("reverse"), "unknown")
+
+
+@case(WITH_WEBHOOKS)
+def concurrent_calls_that_share_no_request_queue_for_connections(s: Scenario) -> None:
+    s.proxy.follow(scripted(then=Fault("slow response", delay_s=0.2)))
+    for outcome in s.transfers([s.payment(idempotency_key=new_id()) for _ in range(400)]):
+        expect(outcome, "done")
+    # A pool may open a connection just before another becomes idle.
+    require(s.proxy.accepted <= 2 * 64, f"400 calls opened {s.proxy.accepted} connections")
 
 
 @case(WITH_WEBHOOKS)

@@ -37,6 +37,8 @@ class Proxy:
         self.node_address = node_address
         # The requests since the last `follow`, except those for the placement.
         self.requests: list[Request] = []
+        # The number of connections since the last `follow`.
+        self.accepted = 0
         self._plan = scripted()
         self._changed = threading.Condition()
         self._listener: socket.socket | None = None
@@ -51,7 +53,7 @@ class Proxy:
     def follow(self, plan: Plan) -> None:
         """Goes online with a new plan, forgets the recorded requests, and closes stalled connections."""
         with self._changed:
-            self._plan, self.requests = plan, []
+            self._plan, self.requests, self.accepted = plan, [], 0
             while self._stalled:
                 shut_down(self._stalled.pop())
             if not self._listener:
@@ -104,6 +106,7 @@ class Proxy:
                         client.close()
                         return
                     self._connections.add(client)
+                    self.accepted += 1
                 threading.Thread(target=self._serve, args=[client], daemon=True).start()
 
     def _serve(self, client: socket.socket) -> None:

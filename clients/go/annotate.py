@@ -59,15 +59,20 @@ schemas["NewTransfer"]["properties"]["amount"]["description"] = (
     "the rest is released; [FullAmount] posts the whole hold, and the library rejects 0 or an omitted "
     "amount. With `void_pending_transfer` it must be 0 or omitted."
 )
-schemas["TransferAmount"]["properties"]["amount"] |= {
-    "description": "In minor units. It must not be nil.",
-    "x-go-type": "*Uint128",
-}
+for name in ("AccountAmount", "TransferAmount"):
+    schemas[name]["properties"]["amount"] |= {
+        "description": "In minor units. It must not be nil.",
+        "x-go-type": "*Uint128",
+    }
 # For these fields, 0 or an empty list means something other than omitting them.
 schemas["RotateWebhookSecret"]["properties"]["overlap_hours"]["x-go-type-skip-optional-pointer"] = False
-for name, field in {"CaptureTransaction": "transfers", "RefundTransaction": "transfers", "UpdateWebhook": "types"}.items():
-    schemas[name]["properties"][field] |= {"x-omitempty": False, "x-omitzero": True}
-schemas["RefundTransaction"]["properties"]["transfers"]["description"] = "The legs to refund, at least one."
+KEEPS_EMPTY_LIST = {"x-omitempty": False, "x-omitzero": True}
+schemas["UpdateWebhook"]["properties"]["types"] |= KEEPS_EMPTY_LIST
+for name in ("CaptureTransaction", "RefundTransaction"):
+    schemas[name]["properties"]["amount"]["x-go-type-skip-optional-pointer"] = False
+    schemas[name]["properties"]["accounts"] |= KEEPS_EMPTY_LIST
+    schemas[name]["properties"]["transfers"] |= KEEPS_EMPTY_LIST
+schemas["RefundTransaction"]["description"] = "A refund of a transaction. Give one of Amount, Accounts and Transfers."
 for name in RECORDS:
     schemas[name]["properties"]["raw"] = {
         "description": "The JSON as it was received, including fields that this library does not know.",

@@ -64,6 +64,7 @@ type Client struct {
 	token          func(context.Context) (string, error)
 	tokenPerCaller bool // False for a key, which is read once for a whole batch.
 	transport      *http.Transport
+	turns          chan struct{} // Has an element for each call in flight.
 	deadline       time.Duration
 	attemptTimeout time.Duration
 	placement      *placementCache
@@ -93,9 +94,10 @@ func New(options Options) (*Client, error) {
 		transport: &http.Transport{
 			TLSClientConfig:     tlsConfig,
 			TLSHandshakeTimeout: 10 * time.Second,
-			MaxIdleConnsPerHost: 64,
+			MaxIdleConnsPerHost: requestsMax,
 			IdleConnTimeout:     30 * time.Second,
 		},
+		turns:          make(chan struct{}, requestsMax),
 		deadline:       cmp.Or(options.Deadline, 10*time.Second),
 		attemptTimeout: cmp.Or(options.AttemptTimeout, 3*time.Second),
 		placement:      &placementCache{lock: make(chan struct{}, 1)},
@@ -106,8 +108,7 @@ func New(options Options) (*Client, error) {
 
 // WithIdempotencyKey returns a client for one write, which the key identifies permanently. It shares c's connections.
 //
-// That client makes no ids for the write. The node derives those of accounts, transfers and transactions from the key.
-// Refunds, reversals, and the capture or void of a transaction need an ID.
+// That client makes no ids for the write. The node derives the missing ones from the key.
 func (c *Client) WithIdempotencyKey(key string) *Client {
 	keyed := *c
 	keyed.idempotencyKey = &key

@@ -62,7 +62,7 @@ type RefusedError struct {
 func (e *RefusedError) Error() string {
 	message := "the ledger refused the request: " + string(e.Reason)
 	if e.IsConflict() {
-		message += "; something different is already booked under this id, so look it up"
+		message += "; a different request has used this id or key, so look up what it did"
 	}
 	return message
 }
@@ -71,6 +71,12 @@ func (e *RefusedError) Error() string {
 func (e *RefusedError) IsConflict() bool { return e.Result.isConflict() }
 
 func (c ResultCode) isConflict() bool { return strings.HasPrefix(string(c), "exists_with_different_") }
+
+// isProvisional reports that a refusal leaves the id free although its cause can pass, so that a delayed attempt can
+// still succeed.
+func (c ResultCode) isProvisional() bool {
+	return c == "transfer_not_refundable" || strings.HasPrefix(string(c), "overflows_")
+}
 
 // InvalidError reports a request that a retry cannot fix: it is malformed, is not permitted, or names no record.
 // Status is 0 if the library rejected the request without sending it.

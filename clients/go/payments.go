@@ -16,9 +16,10 @@ func (c *Client) Reverse(ctx context.Context, transferID Uint128, reversal Creat
 	return c.followUp(ctx, "/v1/transfers/"+transferID.String()+"/reversal", transferID, &reversal, &reversal.ID)
 }
 
-// CaptureTransaction posts a held transaction, in full if Transfers is nil, and returns the capture's id.
+// CaptureTransaction posts a held transaction, and returns the capture's id. It posts everything if Amount, Accounts
+// and Transfers are nil.
 func (c *Client) CaptureTransaction(ctx context.Context, transactionID Uint128, capture CaptureTransaction) (Uint128, error) {
-	if err := checkLegs(capture.ID, capture.Transfers); err != nil {
+	if err := checkAmounts(capture.ID, capture.Accounts, capture.Transfers); err != nil {
 		return capture.ID, err
 	}
 	return c.followUp(ctx, "/v1/transactions/"+transactionID.String()+"/capture", transactionID, &capture, &capture.ID)
@@ -29,13 +30,13 @@ func (c *Client) VoidTransaction(ctx context.Context, transactionID Uint128, voi
 	return c.followUp(ctx, "/v1/transactions/"+transactionID.String()+"/void", transactionID, &void, &void.ID)
 }
 
-// RefundTransaction atomically refunds the listed legs, and returns the refund's id. A list to which nothing was
-// appended must not refund everything, so it is rejected. Use [Client.ReverseTransaction] for that.
+// RefundTransaction atomically refunds Amount, Accounts or Transfers, and returns the refund's id. A list to which
+// nothing was appended must not refund everything, so it is rejected. Use [Client.ReverseTransaction] for that.
 func (c *Client) RefundTransaction(ctx context.Context, transactionID Uint128, refund RefundTransaction) (Uint128, error) {
-	if len(refund.Transfers) == 0 {
-		return refund.ID, invalid([]Uint128{refund.ID}, "the refund has no Transfers; use ReverseTransaction to refund everything")
+	if refund.Amount == nil && len(refund.Accounts)+len(refund.Transfers) == 0 {
+		return refund.ID, invalid([]Uint128{refund.ID}, "the refund has no Amount, Accounts or Transfers; use ReverseTransaction to refund everything")
 	}
-	if err := checkLegs(refund.ID, refund.Transfers); err != nil {
+	if err := checkAmounts(refund.ID, refund.Accounts, refund.Transfers); err != nil {
 		return refund.ID, err
 	}
 	return c.followUp(ctx, "/v1/transactions/"+transactionID.String()+"/refunds", transactionID, &refund, &refund.ID)
@@ -46,7 +47,12 @@ func (c *Client) ReverseTransaction(ctx context.Context, transactionID Uint128, 
 	return c.followUp(ctx, "/v1/transactions/"+transactionID.String()+"/reversal", transactionID, &reversal, &reversal.ID)
 }
 
-func checkLegs(id Uint128, legs []TransferAmount) error {
+func checkAmounts(id Uint128, accounts []AccountAmount, legs []TransferAmount) error {
+	for _, account := range accounts {
+		if account.Amount == nil {
+			return invalid([]Uint128{id}, "account "+account.AccountID.String()+" has no Amount; use new(shanraq.U128(0)) for 0")
+		}
+	}
 	for _, leg := range legs {
 		if leg.Amount == nil {
 			return invalid([]Uint128{id}, "leg "+leg.TransferID.String()+" has no Amount; use new(shanraq.U128(0)) for 0")
@@ -63,12 +69,14 @@ func (c *Client) followUp(ctx context.Context, path string, original Uint128, re
 	if err != nil {
 		return *id, err
 	}
-	if id.IsZero() {
-		return *id, invalid(nil, "this call needs an ID, even with an idempotency key")
-	}
 	r := request{method: http.MethodPost, path: path, body: body}
-	_, err = call(ctx, c, []Uint128{*id}, r, func(booking Booking) bool { return booking.ID == *id })
-	return *id, err
+	booking, err := call(ctx, c, []Uint128{*id}, r, func(booking Booking) bool {
+		return !booking.ID.IsZero() && (id.IsZero() || booking.ID == *id)
+	})
+	if err != nil {
+		return *id, err
+	}
+	return booking.ID, nil
 }
 
 // CancelTransfers cancels scheduled transfers. Only the results cancelled and already_cancelled mean success.

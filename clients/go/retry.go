@@ -24,6 +24,8 @@ const (
 	// A retry that starts later than this before the deadline would mostly turn "not done" into "unknown".
 	retryTimeMin      = 100 * time.Millisecond
 	requestTimeoutMax = 300 * time.Second
+	// Each request in flight needs a connection of its own, so further calls wait for their turn.
+	requestsMax = 64
 
 	codeIdempotencyKeyReused = "API-0015"
 	codeApprovalRequired     = "API-0060"
@@ -63,7 +65,10 @@ func (c *Client) retry(ctx context.Context, ids []Uint128, attempt func() *failu
 		if failed == nil {
 			return nil
 		}
-		if _, ok := failed.err.(*RefusedError); ok {
+		if refused, ok := failed.err.(*RefusedError); ok {
+			if inDoubt && ids != nil && refused.Result.isProvisional() {
+				return unknown(ids, errors.New(refused.Error()))
+			}
 			return &NotDoneError{ids, failed.err}
 		}
 		cause, inDoubt = failed.err, inDoubt || failed.inDoubt
@@ -112,6 +117,15 @@ func call[T any](ctx context.Context, c *Client, ids []Uint128, r request, compl
 	}
 	r.review = c.review && ids != nil
 	err = c.retry(ctx, ids, func() (failed *failure) {
+		// A long poll would keep its turn for too long.
+		if r.wait == 0 {
+			select {
+			case c.turns <- struct{}{}:
+				defer func() { <-c.turns }()
+			case <-ctx.Done():
+				return &failure{err: errors.New("too many concurrent calls were ahead of this one")}
+			}
+		}
 		reply, failed = attempt(ctx, c, r, complete)
 		if failed != nil && failed.inDoubt && r.once {
 			failed.permanent = true

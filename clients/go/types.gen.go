@@ -481,6 +481,36 @@ func (e Side) Valid() bool {
 	}
 }
 
+// Defines values for StoredTransactionState.
+const (
+	StoredTransactionStateBooked         StoredTransactionState = "booked"
+	StoredTransactionStateExpired        StoredTransactionState = "expired"
+	StoredTransactionStateHeld           StoredTransactionState = "held"
+	StoredTransactionStatePartlyRefunded StoredTransactionState = "partly_refunded"
+	StoredTransactionStateRefunded       StoredTransactionState = "refunded"
+	StoredTransactionStateVoided         StoredTransactionState = "voided"
+)
+
+// Valid indicates whether the value is a known member of the StoredTransactionState enum.
+func (e StoredTransactionState) Valid() bool {
+	switch e {
+	case StoredTransactionStateBooked:
+		return true
+	case StoredTransactionStateExpired:
+		return true
+	case StoredTransactionStateHeld:
+		return true
+	case StoredTransactionStatePartlyRefunded:
+		return true
+	case StoredTransactionStateRefunded:
+		return true
+	case StoredTransactionStateVoided:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for StoredTransferKind.
 const (
 	StoredTransferKindExpiry   StoredTransferKind = "expiry"
@@ -539,6 +569,15 @@ func (e TransferFlag) Valid() bool {
 	default:
 		return false
 	}
+}
+
+// AccountAmount How much to capture for one account that a transaction credits, or to refund from it.
+type AccountAmount struct {
+	// AccountID An account that the transaction credits.
+	AccountID Uint128 `json:"account_id"`
+
+	// Amount In minor units. It must not be nil.
+	Amount *Uint128 `json:"amount"`
 }
 
 // AccountFlag defines model for AccountFlag.
@@ -631,15 +670,21 @@ type CancelResults struct {
 	Results []CancelResult `json:"results"`
 }
 
-// CaptureTransaction The capture of a held transaction. What is not captured is released.
+// CaptureTransaction The capture of a held transaction. What is not captured is released. Give at most one of `amount`, `accounts` and `transfers`, or none to capture everything.
 type CaptureTransaction struct {
-	// ID The id of the capture, which is a transaction of its own. A retry with the same id books nothing more.
-	ID Uint128 `json:"id"`
+	// Accounts It must list every credited account, and at least one amount must be above 0.
+	Accounts []AccountAmount `json:"accounts,omitzero"`
+
+	// Amount In minor units. It is divided among the transfers in proportion to what they hold.
+	Amount *Uint128 `json:"amount,omitempty"`
+
+	// ID The id of the capture, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+	ID Uint128 `json:"id,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
 
-	// Transfers Omit it to capture everything. Otherwise it must list every transfer, and at least one amount must be above 0.
+	// Transfers It must list every transfer, and at least one amount must be above 0.
 	Transfers []TransferAmount `json:"transfers,omitzero"`
 }
 
@@ -648,8 +693,8 @@ type CreateRefund struct {
 	// Amount In minor units. Together, a transfer's refunds never exceed the amount that it posted.
 	Amount Uint128 `json:"amount"`
 
-	// ID The id of the refund, chosen by the client. A retry with the same id books nothing more.
-	ID Uint128 `json:"id"`
+	// ID The id of the refund, chosen by the client. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+	ID Uint128 `json:"id,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
@@ -660,8 +705,8 @@ type CreateReversal struct {
 	// AccountingDate The day on which the reversal counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked.
 	AccountingDate string `json:"accounting_date,omitempty,omitzero"`
 
-	// ID The id of the reversal, chosen by the client. A retry with the same id books nothing more.
-	ID Uint128 `json:"id"`
+	// ID The id of the reversal, chosen by the client. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+	ID Uint128 `json:"id,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
@@ -1252,15 +1297,21 @@ type RefundStatus struct {
 	Refunded Uint128 `json:"refunded"`
 }
 
-// RefundTransaction A partial or full refund of a transaction.
+// RefundTransaction A refund of a transaction. Give one of Amount, Accounts and Transfers.
 type RefundTransaction struct {
-	// ID The id of the refund, which is a transaction of its own. A retry with the same id books nothing more.
-	ID Uint128 `json:"id"`
+	// Accounts Only the listed accounts pay back.
+	Accounts []AccountAmount `json:"accounts,omitzero"`
+
+	// Amount In minor units. It is divided among the transfers in proportion to what remains of them.
+	Amount *Uint128 `json:"amount,omitempty"`
+
+	// ID The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+	ID Uint128 `json:"id,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
 
-	// Transfers The legs to refund, at least one.
+	// Transfers Only the listed transfers are refunded.
 	Transfers []TransferAmount `json:"transfers,omitzero"`
 }
 
@@ -1377,11 +1428,17 @@ type StoredTransaction struct {
 	// MetadataWithheld Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read.
 	MetadataWithheld string `json:"metadata_withheld,omitempty,omitzero"`
 
-	// Postings The debits and credits, summed by account and side.
+	// Postings The debits and credits, summed by account and side. A capture omits what it only released.
 	Postings []Posting `json:"postings"`
+
+	// State `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+	State StoredTransactionState `json:"state,omitempty,omitzero"`
 
 	// Timestamp When the event was applied, in nanoseconds since 1970.
 	Timestamp Uint64 `json:"timestamp"`
+
+	// Totals What has become of its amounts, for each ledger.
+	Totals []TransactionTotals `json:"totals,omitempty,omitzero"`
 
 	// Transfers The transfers that the transaction was split into, in order.
 	Transfers []StoredTransfer `json:"transfers"`
@@ -1395,6 +1452,9 @@ type StoredTransaction struct {
 	// UserData64 For your own reference, such as a time.
 	UserData64 Uint64 `json:"user_data_64"`
 }
+
+// StoredTransactionState `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+type StoredTransactionState string
 
 // StoredTransfer An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` and payments add `hold` and `refunds`.
 type StoredTransfer struct {
@@ -1573,6 +1633,24 @@ type TransactionResult struct {
 	Transfers []TransferResult `json:"transfers"`
 }
 
+// TransactionTotals The sums of a transaction's transfers in one ledger, in minor units, as far as you may read its captures and refunds.
+type TransactionTotals struct {
+	// Captured What was posted, at once or by a capture.
+	Captured Uint128 `json:"captured"`
+
+	// Held What is still reserved.
+	Held Uint128 `json:"held"`
+
+	// Ledger The ledger's number.
+	Ledger uint32 `json:"ledger"`
+
+	// Refundable How much of that can still be refunded.
+	Refundable Uint128 `json:"refundable"`
+
+	// Refunded How much of that was refunded.
+	Refunded Uint128 `json:"refunded"`
+}
+
 // TransferAmount How much of one transfer of a transaction to capture or refund.
 type TransferAmount struct {
 	// Amount In minor units. It must not be nil.
@@ -1641,8 +1719,8 @@ type UpdateWebhook struct {
 
 // VoidTransaction The release of a held transaction.
 type VoidTransaction struct {
-	// ID The id of the void, which is a transaction of its own. A retry with the same id books nothing more.
-	ID Uint128 `json:"id"`
+	// ID The id of the void, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+	ID Uint128 `json:"id,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`

@@ -30,7 +30,7 @@ class Account:
 
 
 class Marketplace:
-    """Every payment takes a key or an id, so it can be repeated after a crash or an `Unknown` outcome."""
+    """Every payment takes a key, so it can be repeated after a crash or an `Unknown` outcome."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
@@ -70,18 +70,12 @@ class Marketplace:
 
     def order(self, number: str, buyer: Account, seller: Account, cents: int) -> CreateTransaction:
         """Describes a hold of the seller's share and the fee."""
-        postings = [buyer.debit(cents), seller.credit(cents - fee(cents)), self.fees.credit(fee(cents))]
+        postings = [buyer.debit(cents), seller.credit(cents - fee(cents))]
+        if fee(cents) > 0:
+            postings.append(self.fees.credit(fee(cents)))
         return CreateTransaction(
             code=SALE, postings=postings, reference=number, pending=True, timeout=HOLD_SECONDS
         )
-
-    def refund(self, id: int, order: int, cents: int) -> None:
-        """The seller and the marketplace return their shares together."""
-        amounts = {
-            leg.id: fee(cents) if leg.credit_account_id == self.fees.id else cents - fee(cents)
-            for leg in self._client.get_transaction(order).transfers
-        }
-        self._client.refund_transaction(order, amounts, id=id)
 
 
 def fee(cents: int) -> int:
@@ -115,11 +109,10 @@ def trade(client: Client) -> None:
     preview = client.preview_transaction(market.order("A-2", euros, seller, 50_00))
     check("preview", preview.result, "exceeds_credits")
     report(f"Previewed order A-2 ({preview.result})")
-    # A real application stores these ids with the shipment and the return before it uses them.
-    capture_id, refund_id = client.new_id(beside=order), client.new_id(beside=order)
-    client.capture_transaction(order, id=capture_id)
+    client.capture_transaction(order, idempotency_key="shipment A-1")
     report("Shipped and captured order A-1")
-    market.refund(refund_id, order, 20_00)
+    # The node divides the amount between the seller and the marketplace.
+    client.refund_transaction(order, amount=20_00, idempotency_key="return A-1")
     [payment] = client.payments("A-1")
     check("state", payment.state, "partly_refunded")
     report(f"Refunded 20.00 EUR ({payment.state})")

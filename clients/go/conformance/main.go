@@ -24,7 +24,7 @@ type request struct {
 	TransferID    shanraq.Uint128 `json:"transfer_id"`
 	Amount        *shanraq.Uint128
 	Beside        *shanraq.Uint128
-	Accounts      []shanraq.NewAccount
+	Accounts      json.RawMessage
 	Transfers     []json.RawMessage
 	Transfer      shanraq.NewTransfer
 	Postings      []shanraq.Posting
@@ -91,7 +91,7 @@ func milliseconds(variable string) time.Duration {
 func handle(ctx context.Context, client *shanraq.Client, r request) object {
 	switch r.Op {
 	case "create_accounts":
-		results, err := client.CreateAccounts(ctx, r.Accounts)
+		results, err := client.CreateAccounts(ctx, accounts[shanraq.NewAccount](r))
 		for _, result := range results {
 			if result.Err != nil {
 				return written(result.ID, result.Err)
@@ -154,6 +154,16 @@ func handle(ctx context.Context, client *shanraq.Client, r request) object {
 	return handlePayment(ctx, client, r)
 }
 
+// accounts decodes the field of that name, whose type depends on the operation.
+func accounts[T any](r request) (list []T) {
+	if r.Accounts != nil {
+		if err := json.Unmarshal(r.Accounts, &list); err != nil {
+			panic(err)
+		}
+	}
+	return list
+}
+
 func handlePayment(ctx context.Context, client *shanraq.Client, r request) object {
 	transaction := shanraq.CreateTransaction{ID: r.ID, Code: r.Code, Postings: r.Postings, Pending: r.Pending, Reference: r.Reference}
 	var legs []shanraq.TransferAmount
@@ -166,11 +176,11 @@ func handlePayment(ctx context.Context, client *shanraq.Client, r request) objec
 	case "reverse":
 		return written(client.Reverse(ctx, r.TransferID, shanraq.CreateReversal{ID: r.ID}))
 	case "capture_transaction":
-		return written(client.CaptureTransaction(ctx, r.TransactionID, shanraq.CaptureTransaction{ID: r.ID, Transfers: legs}))
+		return written(client.CaptureTransaction(ctx, r.TransactionID, shanraq.CaptureTransaction{ID: r.ID, Amount: r.Amount, Accounts: accounts[shanraq.AccountAmount](r), Transfers: legs}))
 	case "void_transaction":
 		return written(client.VoidTransaction(ctx, r.TransactionID, shanraq.VoidTransaction{ID: r.ID}))
 	case "refund_transaction":
-		return written(client.RefundTransaction(ctx, r.TransactionID, shanraq.RefundTransaction{ID: r.ID, Transfers: legs}))
+		return written(client.RefundTransaction(ctx, r.TransactionID, shanraq.RefundTransaction{ID: r.ID, Amount: r.Amount, Accounts: accounts[shanraq.AccountAmount](r), Transfers: legs}))
 	case "reverse_transaction":
 		return written(client.ReverseTransaction(ctx, r.TransactionID, shanraq.CreateReversal{ID: r.ID}))
 	case "preview":

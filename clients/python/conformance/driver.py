@@ -60,6 +60,9 @@ def book(op: str, request: Json) -> int:
     )
     legs = request.get("transfers")
     amounts = None if legs is None else {int(it["transfer_id"]): int(it["amount"]) for it in legs}
+    portion: Json = {"amount": number(request, "amount")}
+    if "accounts" in request:
+        portion["accounts"] = {int(it["account_id"]): int(it["amount"]) for it in request["accounts"]}
     match op:
         case "transaction":
             return ledger.transaction(CreateTransaction(**request), idempotency_key=key).id
@@ -74,11 +77,11 @@ def book(op: str, request: Json) -> int:
         case "reverse":
             return ledger.reverse(original, **own).id
         case "capture_transaction":
-            return ledger.capture_transaction(original, amounts, **own).id
+            return ledger.capture_transaction(original, amounts, **portion, **own).id
         case "void_transaction":
             return ledger.void_transaction(original, **own).id
         case "refund_transaction":
-            return ledger.refund_transaction(original, amounts, **own).id
+            return ledger.refund_transaction(original, amounts, **portion, **own).id
         case "reverse_transaction":
             return ledger.reverse_transaction(original, **own).id
     sys.exit(f"unknown operation {op}")

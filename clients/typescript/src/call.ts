@@ -24,6 +24,11 @@ export function notDone({ message, problem, retryable, cause }: Failure, ids?: r
   return new (problem && !retryable ? InvalidError : NotDoneError)(message, { ids, problem, cause });
 }
 
+/** Whether a refusal leaves the id free although its cause can pass, so that a delayed attempt can still succeed. */
+function isProvisional(result: string): boolean {
+  return result === "transfer_not_refundable" || result.startsWith("overflows_");
+}
+
 export class Call {
   /** The ids that the call writes. It is undefined for a read, which is never in doubt. */
   ids: readonly bigint[] | undefined;
@@ -102,8 +107,9 @@ export class Call {
 
   #error(failure: Failure): ShanraqError {
     const { problem } = failure;
-    if (problem?.result !== undefined && problem.outcome === "nothing_done") {
-      return new RefusedError({ ...problem, result: problem.result }, { ids: this.ids, problem });
+    const result = problem?.outcome === "nothing_done" ? problem.result : undefined;
+    if (result !== undefined && !(this.inDoubt && isProvisional(result))) {
+      return new RefusedError({ ...problem, result }, { ids: this.ids, problem });
     }
     return this.inDoubt ? this.unknown(failure.message, failure) : notDone(failure, this.ids);
   }

@@ -10,6 +10,7 @@ import { Events, type EventOptions } from "./events.js";
 import { Ids } from "./ids.js";
 import { stringify } from "./json.js";
 import { Transport, withQuery, type Attempt, type Method, type Request } from "./transport.js";
+import { Turns } from "./turns.js";
 import type * as api from "./types.js";
 
 const LOOKUP_IDS_MAX = 8190;
@@ -70,6 +71,7 @@ function siblingOf(transfer: api.NewTransfer): bigint {
 export class Client {
   readonly #config: Config;
   readonly #transport: Transport;
+  readonly #turns = new Turns();
   readonly #batcher: Batcher;
   readonly #ids: Ids;
   readonly #events: Events;
@@ -168,7 +170,7 @@ export class Client {
     );
   }
 
-  /** Posts a held transaction in full, or else `transfers`, which must list every leg. */
+  /** Posts a held transaction in full, or else one `amount`, or amounts for all `accounts` or `transfers`. */
   async captureTransaction(
     { transaction_id, ...capture }: api.TransactionAmounts,
     options?: WriteOptions,
@@ -186,7 +188,7 @@ export class Client {
     return this.#followUp(path, transaction_id, encode("VoidTransaction", release, "release"), options);
   }
 
-  /** Atomically refunds the legs in `transfers`, or else all that remains. */
+  /** Atomically refunds one `amount`, or amounts of `accounts` or `transfers`, or else all that remains. */
   async refundTransaction(
     { transaction_id, ...refund }: api.TransactionAmounts,
     options?: WriteOptions,
@@ -350,10 +352,16 @@ export class Client {
   }
 
   #send<T>(call: Call, request: Request<T>): Promise<T> {
-    return this.#run(call, () => {
+    return this.#run(call, async () => {
+      if (!(await this.#turns.acquire(call.remainingMs, call.signal))) {
+        const message = "too many concurrent calls were ahead of this one";
+        return { ok: false, message, inDoubt: false, retryable: true };
+      }
       const timeoutMs = Math.min(this.#config.attemptTimeoutMs, call.remainingMs);
       const { idempotencyKey, review } = call;
-      return this.#transport.attempt({ ...request, idempotencyKey, review }, timeoutMs, call.signal);
+      const attempt = await this.#transport.attempt({ ...request, idempotencyKey, review }, timeoutMs, call.signal);
+      this.#turns.release();
+      return attempt;
     });
   }
 
@@ -378,7 +386,6 @@ export class Client {
   async #followUp(path: string, original: bigint, body: Encoded, options?: WriteOptions): Promise<api.Booking> {
     const call = this.#call(options);
     await this.#identify(call, body, original);
-    if (body.id === undefined) throw new InvalidError("this call needs an id, even with an idempotency key");
     return this.#send(call, request("Booking", path, body));
   }
 

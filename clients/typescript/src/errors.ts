@@ -83,7 +83,7 @@ export class RefusedError extends NotDoneError {
   constructor(refusal: Refusal, details: Details) {
     const reason = refusal.reason ?? refusal.result;
     const isConflict = refusal.result.startsWith("exists_with_different_");
-    const advice = isConflict ? "; something different is already booked under this id, so look it up" : "";
+    const advice = isConflict ? "; a different request has used this id or key, so look up what it did" : "";
     super(`the ledger refused the request: ${reason}${advice}`, details);
     this.isConflict = isConflict;
     this.result = refusal.result;

@@ -784,6 +784,22 @@ export interface components {
       /** @description For a repeat of a held transaction: `open` if all of it is still held. Otherwise `partly_open`, `posted`, `voided`, `expired`, or `resolved` if you may not read which. */
       hold_state?: string;
     };
+    /** @description The sums of a transaction's transfers in one ledger, in minor units, as far as you may read its captures and refunds. */
+    TransactionTotals: {
+      /**
+       * Format: int64
+       * @description The ledger's number.
+       */
+      ledger: number;
+      /** @description What is still reserved. */
+      held: bigint;
+      /** @description What was posted, at once or by a capture. */
+      captured: bigint;
+      /** @description How much of that was refunded. */
+      refunded: bigint;
+      /** @description How much of that can still be refunded. */
+      refundable: bigint;
+    };
     /** @description A committed transaction. */
     StoredTransaction: {
       /** @description The transaction's id. */
@@ -795,7 +811,7 @@ export interface components {
        * @description The user-defined transaction category.
        */
       code: number;
-      /** @description The debits and credits, summed by account and side. */
+      /** @description The debits and credits, summed by account and side. A capture omits what it only released. */
       postings: components["schemas"]["Posting"][];
       /** @description The transfers that the transaction was split into, in order. */
       transfers: components["schemas"]["StoredTransfer"][];
@@ -808,6 +824,13 @@ export interface components {
        * @description For your own reference, such as a place.
        */
       user_data_32: number;
+      /**
+       * @description `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+       * @enum {string}
+       */
+      state?: "held" | "booked" | "voided" | "expired" | "partly_refunded" | "refunded" | (string & {});
+      /** @description What has become of its amounts, for each ledger. */
+      totals?: components["schemas"]["TransactionTotals"][];
       /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
       metadata?: Metadata;
       /** @description Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read. */
@@ -874,17 +897,17 @@ export interface components {
     };
     /** @description A partial or full refund. */
     CreateRefund: {
-      /** @description The id of the refund, chosen by the client. A retry with the same id books nothing more. */
-      id: bigint;
       /** @description In minor units. Together, a transfer's refunds never exceed the amount that it posted. */
       amount: bigint;
+      /** @description The id of the refund, chosen by the client. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`. */
+      id?: bigint;
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
     };
     /** @description A refund of all that has not been refunded yet. */
     CreateReversal: {
-      /** @description The id of the reversal, chosen by the client. A retry with the same id books nothing more. */
-      id: bigint;
+      /** @description The id of the reversal, chosen by the client. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`. */
+      id?: bigint;
       /** @description For a transfer: whether to also reverse all transfers that are linked with it. Default: false. */
       whole_transaction?: boolean;
       /** @description The day on which the reversal counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked. */
@@ -892,14 +915,25 @@ export interface components {
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
     };
-    /** @description The capture of a held transaction. What is not captured is released. */
+    /** @description The capture of a held transaction. What is not captured is released. Give at most one of `amount`, `accounts` and `transfers`, or none to capture everything. */
     CaptureTransaction: {
-      /** @description The id of the capture, which is a transaction of its own. A retry with the same id books nothing more. */
-      id: bigint;
-      /** @description Omit it to capture everything. Otherwise it must list every transfer, and at least one amount must be above 0. */
+      /** @description The id of the capture, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`. */
+      id?: bigint;
+      /** @description In minor units. It is divided among the transfers in proportion to what they hold. */
+      amount?: bigint;
+      /** @description It must list every credited account, and at least one amount must be above 0. */
+      accounts?: components["schemas"]["AccountAmount"][];
+      /** @description It must list every transfer, and at least one amount must be above 0. */
       transfers?: components["schemas"]["TransferAmount"][];
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
+    };
+    /** @description How much to capture for one account that a transaction credits, or to refund from it. */
+    AccountAmount: {
+      /** @description An account that the transaction credits. */
+      account_id: bigint;
+      /** @description In minor units. */
+      amount: bigint;
     };
     /** @description How much of one transfer of a transaction to capture or refund. */
     TransferAmount: {
@@ -910,16 +944,20 @@ export interface components {
     };
     /** @description The release of a held transaction. */
     VoidTransaction: {
-      /** @description The id of the void, which is a transaction of its own. A retry with the same id books nothing more. */
-      id: bigint;
+      /** @description The id of the void, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`. */
+      id?: bigint;
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
     };
-    /** @description A partial or full refund of a transaction. */
+    /** @description A refund of a transaction. Give at most one of `amount`, `accounts` and `transfers`, or none to refund all that remains. */
     RefundTransaction: {
-      /** @description The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. */
-      id: bigint;
-      /** @description Omit it to refund all that remains. Otherwise only the listed transfers are refunded. */
+      /** @description The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`. */
+      id?: bigint;
+      /** @description In minor units. It is divided among the transfers in proportion to what remains of them. */
+      amount?: bigint;
+      /** @description Only the listed accounts pay back. */
+      accounts?: components["schemas"]["AccountAmount"][];
+      /** @description Only the listed transfers are refunded. */
       transfers?: components["schemas"]["TransferAmount"][];
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
@@ -1452,6 +1490,10 @@ export const shapes = {
     },
   },
   TransactionResult: { required: ["result", "id", "transfers"], fields: { id: "u128", transfers: ["TransferResult"] } },
+  TransactionTotals: {
+    required: ["ledger", "held", "captured", "refunded", "refundable"],
+    fields: { ledger: 4294967295, held: "u128", captured: "u128", refunded: "u128", refundable: "u128" },
+  },
   StoredTransaction: {
     required: ["id", "timestamp", "code", "postings", "transfers", "user_data_128", "user_data_64", "user_data_32"],
     fields: {
@@ -1463,16 +1505,36 @@ export const shapes = {
       user_data_128: "u128",
       user_data_64: "u64",
       user_data_32: 4294967295,
+      totals: ["TransactionTotals"],
       metadata: "metadata",
     },
   },
   Problem: { required: ["type", "title", "status", "code", "detail", "outcome"], fields: {} },
-  CreateRefund: { required: ["id", "amount"], fields: { id: "u128", amount: "u128", metadata: "metadata" } },
-  CreateReversal: { required: ["id"], fields: { id: "u128", metadata: "metadata" } },
-  CaptureTransaction: { required: ["id"], fields: { id: "u128", transfers: ["TransferAmount"], metadata: "metadata" } },
+  CreateRefund: { required: ["amount"], fields: { amount: "u128", id: "u128", metadata: "metadata" } },
+  CreateReversal: { required: [], fields: { id: "u128", metadata: "metadata" } },
+  CaptureTransaction: {
+    required: [],
+    fields: {
+      id: "u128",
+      amount: "u128",
+      accounts: ["AccountAmount"],
+      transfers: ["TransferAmount"],
+      metadata: "metadata",
+    },
+  },
+  AccountAmount: { required: ["account_id", "amount"], fields: { account_id: "u128", amount: "u128" } },
   TransferAmount: { required: ["transfer_id", "amount"], fields: { transfer_id: "u128", amount: "u128" } },
-  VoidTransaction: { required: ["id"], fields: { id: "u128", metadata: "metadata" } },
-  RefundTransaction: { required: ["id"], fields: { id: "u128", transfers: ["TransferAmount"], metadata: "metadata" } },
+  VoidTransaction: { required: [], fields: { id: "u128", metadata: "metadata" } },
+  RefundTransaction: {
+    required: [],
+    fields: {
+      id: "u128",
+      amount: "u128",
+      accounts: ["AccountAmount"],
+      transfers: ["TransferAmount"],
+      metadata: "metadata",
+    },
+  },
   QueryPayments: {
     required: [],
     fields: {

@@ -111,6 +111,7 @@ export class Transport {
       controller.abort(new Error(`no response within ${Math.ceil(timeoutMs)} ms`));
     };
     const timer = setTimeout(abort, timeoutMs);
+    if (signal?.aborted) abort();
     signal?.addEventListener("abort", abort);
     const { addresses } = this.#config;
     const index = this.#current;

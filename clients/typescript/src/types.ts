@@ -28,8 +28,8 @@ export type NewRefund = Omit<Schemas["CreateRefund"], "id"> & { id?: bigint; tra
 export type NewReversal = Omit<Schemas["CreateReversal"], "id"> & { id?: bigint; transfer_id: bigint };
 /** Voids or reverses the transaction `transaction_id`. */
 export type TransactionFollowUp = Omit<Schemas["VoidTransaction"], "id"> & { id?: bigint; transaction_id: bigint };
-/** Captures or refunds the amounts in `transfers`, or else everything. */
-export type TransactionAmounts = TransactionFollowUp & { transfers?: Schemas["TransferAmount"][] };
+/** Captures or refunds one `amount`, which the node divides, or amounts by account or leg, or else everything. */
+export type TransactionAmounts = Schemas["RefundTransaction"] & { transaction_id: bigint };
 
 /** `limit` is the size of a page, and does not end the iteration. */
 export type AccountFilter = Schemas["QueryAccounts"];

@@ -9,10 +9,12 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use wire::RESPONSE_BYTES_MAX;
 use wire::v1::ledger_client::LedgerClient;
 
+/// Each REST request in flight needs a connection of its own, so further calls wait for their turn.
+const REST_REQUESTS_MAX: usize = 64;
 /// How long to wait for a connection before trying again.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The idle time before a keep-alive ping, and the time allowed for the reply before the connection is
@@ -33,6 +35,7 @@ pub(crate) struct Connection {
 pub(crate) struct Connections {
     all: Vec<Connection>,
     current: AtomicUsize,
+    pub rest_turns: Semaphore,
     pub token: TokenSource,
     has_key_file: bool,
     /// The last placement that was read, however old.
@@ -81,6 +84,7 @@ impl Connections {
         Ok(Self {
             all,
             current: AtomicUsize::new(0),
+            rest_turns: Semaphore::new(REST_REQUESTS_MAX),
             token,
             has_key_file: key_file.is_some(),
             placement: watch::Sender::new(Placement::default()),

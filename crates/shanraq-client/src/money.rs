@@ -6,7 +6,7 @@
 mod requests;
 mod responses;
 
-pub use requests::{Details, FollowUp, LegAmount, NewTransaction};
+pub use requests::{Details, FollowUp, LegAmount, NewTransaction, Portion};
 pub use responses::{Booking, CommittedTransaction, Payment, Preview, PreviewedAccount, StoredTransfer};
 
 use crate::{Client, Page, Request, RequestError};
@@ -64,6 +64,17 @@ impl Client {
             .await
     }
 
+    /// Captures a portion of a held transaction, and releases the rest.
+    pub async fn capture_portion(
+        &self,
+        transaction: u128,
+        portion: &Portion,
+        capture: &FollowUp,
+    ) -> Result<Booking, RequestError> {
+        let path = format!("/v1/transactions/{transaction}/capture");
+        self.request(&capture.to_request(path, portion.to_json())).await
+    }
+
     /// Releases a held transaction.
     pub async fn void_transaction(
         &self,
@@ -96,6 +107,17 @@ impl Client {
         let path = format!("/v1/transactions/{transaction}/refunds");
         self.request(&refund.to_request(path, requests::amounts_json(amounts)))
             .await
+    }
+
+    /// Refunds a portion of a transaction atomically.
+    pub async fn refund_portion(
+        &self,
+        transaction: u128,
+        portion: &Portion,
+        refund: &FollowUp,
+    ) -> Result<Booking, RequestError> {
+        let path = format!("/v1/transactions/{transaction}/refunds");
+        self.request(&refund.to_request(path, portion.to_json())).await
     }
 
     /// Refunds all of a transfer that has not been refunded yet.

@@ -71,6 +71,14 @@ pub struct Problem {
     pub(crate) retry_after_ms: Option<u32>,
 }
 
+impl Problem {
+    /// Whether the refusal leaves the id free although its cause can pass, so that a delayed attempt can still succeed.
+    fn is_provisional(&self) -> bool {
+        let result = self.result.as_deref().unwrap_or_default();
+        result == "transfer_not_refundable" || result.starts_with("overflows_")
+    }
+}
+
 impl RequestError {
     pub(crate) fn invalid(status: u16, detail: String) -> Self {
         Self::Invalid(Box::new(Problem {
@@ -226,6 +234,18 @@ impl Client {
         let mut may_be_applied = false;
         let mut backoff = BACKOFF_INITIAL;
         loop {
+            // A long poll would keep its turn for too long.
+            let turns = self
+                .connections
+                .rest_turns
+                .acquire_many(request.wait.is_zero().into());
+            let Ok(turn) = tokio::time::timeout_at(deadline.into(), turns).await else {
+                let reason = "too many concurrent calls were ahead of this one".to_owned();
+                return Err(match may_be_applied {
+                    true => RequestError::Unknown(reason),
+                    false => RequestError::NotDone(reason),
+                });
+            };
             let mut timeout = deadline.saturating_duration_since(Instant::now());
             if request.effect != Effect::Write {
                 // A stalled connection must leave time for another attempt.
@@ -240,6 +260,7 @@ impl Client {
                     },
                     Err(_) => Failure::in_doubt("the server did not respond".to_owned()),
                 };
+            drop(turn);
             match failure {
                 Failure::Final(RequestError::Invalid(problem))
                     if self.wants_review && problem.proposal.is_some() =>
@@ -247,6 +268,11 @@ impl Client {
                     return Err(RequestError::Waiting(problem));
                 }
                 Failure::Final(RequestError::Invalid(problem)) if may_be_applied => {
+                    return Err(RequestError::Unknown(problem.detail));
+                }
+                Failure::Final(RequestError::Refused(problem))
+                    if may_be_applied && problem.is_provisional() =>
+                {
                     return Err(RequestError::Unknown(problem.detail));
                 }
                 Failure::Final(error) => return Err(error),

@@ -14,7 +14,7 @@ gc.set_threshold(100_000)
 
 REQUESTS = ["CreateTransaction", "Lookup", "NewAccount", "NewTransfer", "Posting", "QueryAccounts", "QueryTransfers"]
 REQUESTS += ["AccountDescription", "CreateRefund", "CreateReversal"]
-REQUESTS += ["CaptureTransaction", "RefundTransaction", "TransferAmount", "VoidTransaction"]
+REQUESTS += ["AccountAmount", "CaptureTransaction", "RefundTransaction", "TransferAmount", "VoidTransaction"]
 # In these, a field that is null counts as absent, even if it is unknown.
 NULLABLE = ["CreateRefund", "CreateReversal", "CreateTransaction", "DescribeAccount", "NewTransfer", "SearchAccounts"]
 NULLABLE += ["DescribeAccounts", "ExplainPolicy", "SetPaymentMapping"]

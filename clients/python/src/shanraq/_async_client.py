@@ -272,12 +272,18 @@ class AsyncClient:
         transaction_id: int,
         amounts: Mapping[int, int] | None = None,
         *,
+        amount: int | None = None,
+        accounts: Mapping[int, int] | None = None,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
     ) -> Booking:
-        """Posts a held transaction in full, or else `amounts`, which has the id of every leg as a key."""
-        fields = {"id": id, "transfers": _legs(amounts), "metadata": metadata}
+        """Posts a held transaction and releases the rest. By default, it posts everything.
+
+        The node divides `amount` among the legs. Alternatively, give an amount for every credited account in
+        `accounts`, or for every leg in `amounts`.
+        """
+        fields = {"id": id, "metadata": metadata, **_portion(amount, accounts, amounts)}
         return await self._follow_up(
             "/v1/transactions/{}/capture", transaction_id, CaptureTransaction, fields, idempotency_key
         )
@@ -301,12 +307,18 @@ class AsyncClient:
         transaction_id: int,
         amounts: Mapping[int, int] | None = None,
         *,
+        amount: int | None = None,
+        accounts: Mapping[int, int] | None = None,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
     ) -> Booking:
-        """Atomically refunds `amounts`, whose keys are the ids of legs, or else all that remains."""
-        fields = {"id": id, "transfers": _legs(amounts), "metadata": metadata}
+        """Atomically refunds a transaction. By default, it refunds all that remains.
+
+        The node divides `amount` among the legs. Alternatively, give amounts for credited accounts in
+        `accounts`, or for legs in `amounts`.
+        """
+        fields = {"id": id, "metadata": metadata, **_portion(amount, accounts, amounts)}
         return await self._follow_up(
             "/v1/transactions/{}/refunds", transaction_id, RefundTransaction, fields, idempotency_key
         )
@@ -346,7 +358,7 @@ class AsyncClient:
         return await self._read(f"/v1/transactions/{_id(id, 'id')}", StoredTransaction)
 
     async def get_payment(self, transfer_id: int) -> Payment:
-        """Returns the payment that a transfer belongs to, with its state, captures and refunds."""
+        """Returns the payment of a transfer or transaction, with its state, captures and refunds."""
         return await self._read(f"/v1/transfers/{_id(transfer_id, 'transfer_id')}/payment", Payment)
 
     def payments(self, reference: str) -> AsyncIterator[Payment]:
@@ -506,13 +518,11 @@ class AsyncClient:
         self, route: str, original: int, model: type[RequestModel], fields: Mapping[str, Any], key: str | None
     ) -> Booking:
         deadline, original = self._deadline(), _id(original, "the original's id")
-        if (id := fields["id"]) is None:
-            if key is not None:
-                raise ValueError("this call needs an id, even with an idempotency key")
+        if (id := fields["id"]) is None and key is None:
             id = await self._ids.new_id(original, deadline)
         body = encode(model.model_validate({**fields, "id": id}))
         request = Request("POST", route.format(original), Booking.model_validate, body, idempotency_key=key)
-        return await self._write(request, [int(id)], deadline)
+        return await self._write(request, [] if id is None else [int(id)], deadline)
 
     async def _create(
         self, collection: str, receipt_type: type[Receipt], items: Sequence[Item], key: str | None
@@ -558,10 +568,17 @@ def _webhook(id: int) -> str:
     return f"/v1/webhooks/{_id(id, 'id')}"
 
 
-def _legs(amounts: Mapping[int, int] | None) -> list[dict[str, int]] | None:
-    if amounts is None:
-        return None
-    return [{"transfer_id": leg, "amount": amount} for leg, amount in amounts.items()]
+def _portion(
+    amount: int | None, accounts: Mapping[int, int] | None, legs: Mapping[int, int] | None
+) -> dict[str, Any]:
+    def listed(key: str, amounts: Mapping[int, int] | None) -> list[dict[str, int]] | None:
+        return None if amounts is None else [{key: id, "amount": it} for id, it in amounts.items()]
+
+    return {
+        "amount": amount,
+        "accounts": listed("account_id", accounts),
+        "transfers": listed("transfer_id", legs),
+    }
 
 
 def _encode_with_id(model: RequestModel, id: int | None) -> bytes:

@@ -65,12 +65,18 @@ async def retry(
     return outcome
 
 
+def _is_provisional(result: str) -> bool:
+    """Whether a refusal leaves the id free although its cause can pass, so a delayed attempt can succeed."""
+    return result == "transfer_not_refundable" or result.startswith("overflows_")
+
+
 def _final_error(failure: Failure, ids: Sequence[int], is_in_doubt: bool) -> ShanraqError:
     problem = failure.problem
-    if problem and problem.result and failure.had_no_effect:
+    result = problem.result if problem and failure.had_no_effect else None
+    if problem and result and not (is_in_doubt and _is_provisional(result)):
         return Refused(
             ids,
-            problem.result,
+            result,
             refused_by=problem.refused_by,
             new_id_required=bool(problem.new_id_required),
             problem=problem,

@@ -24,7 +24,8 @@ from shanraq.models import Problem
 T = TypeVar("T")
 
 IDEMPOTENCY_KEY_REUSED = "API-0015"
-IDLE_CONNECTIONS_MAX = 16
+# Each request in flight needs a connection of its own, so further calls wait for their turn.
+REQUESTS_MAX = 64
 # By default, a node rejects a request with a longer timeout.
 REQUEST_TIMEOUT_MAX_S = 300
 
@@ -69,6 +70,7 @@ class Transport(ProcessLocal):
 
     def _reset(self) -> None:
         self._lock = threading.Lock()
+        self._turns = self.runtime.semaphore(REQUESTS_MAX)
         self._idle: defaultdict[Address, list[Connection | AsyncConnection]] = defaultdict(list)
 
     def close(self) -> None:
@@ -78,16 +80,28 @@ class Transport(ProcessLocal):
                     connections.pop().close()
 
     async def read(self, request: Request[T], deadline: float) -> T:
-        return await retry(lambda: self.attempt(request, deadline), deadline, self.runtime.sleep)
+        return await retry(lambda: self._attempt_in_turn(request, deadline), deadline, self.runtime.sleep)
 
     async def write(self, request: Request[T], ids: Sequence[int], deadline: float) -> T:
         return await retry(
-            lambda: self.attempt(request, deadline),
+            lambda: self._attempt_in_turn(request, deadline),
             deadline,
             self.runtime.sleep,
             ids,
             is_idempotent=request.is_idempotent,
         )
+
+    async def _attempt_in_turn(self, request: Request[T], deadline: float) -> T | Failure:
+        # A token callback may use this client, so it runs first.
+        if isinstance(token := await self.token(deadline), Failure):
+            return token
+        turns = self._turns
+        if not await turns.acquire_by(deadline):
+            return Failure("too many concurrent calls were ahead of this one", had_no_effect=True)
+        try:
+            return await self.attempt_with(token, request, deadline)
+        finally:
+            turns.release()
 
     async def token(self, deadline: float) -> str | Failure | None:
         """Returns the caller's bearer token, or None if the client has no credentials."""
@@ -187,7 +201,7 @@ class Transport(ProcessLocal):
 
     def _release(self, address: Address, connection: Connection | AsyncConnection, is_reusable: bool) -> None:
         with self._lock:
-            if is_reusable and len(self._idle[address]) < IDLE_CONNECTIONS_MAX:
+            if is_reusable and len(self._idle[address]) < REQUESTS_MAX:
                 self._idle[address].append(connection)
             else:
                 connection.close()

@@ -70,7 +70,9 @@ class Refused(NotDone):
         self.new_id_required = new_id_required and not self.is_conflict
         """Whether the id is used up, so that another attempt needs a new one."""
         advice = "; another attempt needs a new id" if new_id_required else ""
-        if self.is_conflict:
+        if result == "exists_with_different_request":
+            advice = "; a different request has used this idempotency key, so look up what it did"
+        elif self.is_conflict:
             advice = "; something different is already booked under this id, so look it up"
         subject = f"id {ids[0]}" if ids else "the request"
         super().__init__(f"the ledger refused {subject}: {refused_by or self.reason}{advice}", ids, problem)

@@ -662,6 +662,36 @@ class TransactionResult(ResponseModel):
     """
 
 
+class TransactionTotals(ResponseModel):
+    """
+    The sums of a transaction's transfers in one ledger, in minor units, as far as you may read its captures and refunds.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    ledger: int
+    """
+    The ledger's number.
+    """
+    held: U128
+    """
+    What is still reserved.
+    """
+    captured: U128
+    """
+    What was posted, at once or by a capture.
+    """
+    refunded: U128
+    """
+    How much of that was refunded.
+    """
+    refundable: U128
+    """
+    How much of that can still be refunded.
+    """
+
+
 class Problem(ResponseModel):
     """
     An error response (RFC 9457).
@@ -753,13 +783,13 @@ class CreateRefund(RequestModel):
     model_config = ConfigDict(
         arbitrary_types_allowed=True,
     )
-    id: U128
-    """
-    The id of the refund, chosen by the client. A retry with the same id books nothing more.
-    """
     amount: U128
     """
     In minor units. Together, a transfer's refunds never exceed the amount that it posted.
+    """
+    id: U128 | None = None
+    """
+    The id of the refund, chosen by the client. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
     """
     metadata: dict[str, Any] | None = None
     """
@@ -775,9 +805,9 @@ class CreateReversal(RequestModel):
     model_config = ConfigDict(
         arbitrary_types_allowed=True,
     )
-    id: U128
+    id: U128 | None = None
     """
-    The id of the reversal, chosen by the client. A retry with the same id books nothing more.
+    The id of the reversal, chosen by the client. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
     """
     whole_transaction: bool | None = None
     """
@@ -790,6 +820,24 @@ class CreateReversal(RequestModel):
     metadata: dict[str, Any] | None = None
     """
     Any JSON object of at most 4096 bytes. Stored encrypted.
+    """
+
+
+class AccountAmount(RequestModel):
+    """
+    How much to capture for one account that a transaction credits, or to refund from it.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    account_id: U128
+    """
+    An account that the transaction credits.
+    """
+    amount: U128
+    """
+    In minor units.
     """
 
 
@@ -819,9 +867,9 @@ class VoidTransaction(RequestModel):
     model_config = ConfigDict(
         arbitrary_types_allowed=True,
     )
-    id: U128
+    id: U128 | None = None
     """
-    The id of the void, which is a transaction of its own. A retry with the same id books nothing more.
+    The id of the void, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
     """
     metadata: dict[str, Any] | None = None
     """
@@ -831,19 +879,27 @@ class VoidTransaction(RequestModel):
 
 class RefundTransaction(RequestModel):
     """
-    A partial or full refund of a transaction.
+    A refund of a transaction. Give at most one of `amount`, `accounts` and `transfers`, or none to refund all that remains.
     """
 
     model_config = ConfigDict(
         arbitrary_types_allowed=True,
     )
-    id: U128
+    id: U128 | None = None
     """
-    The id of the refund, which is a transaction of its own. A retry with the same id books nothing more.
+    The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+    """
+    amount: U128 | None = None
+    """
+    In minor units. It is divided among the transfers in proportion to what remains of them.
+    """
+    accounts: list[AccountAmount] | None = None
+    """
+    Only the listed accounts pay back.
     """
     transfers: list[TransferAmount] | None = None
     """
-    Omit it to refund all that remains. Otherwise only the listed transfers are refunded.
+    Only the listed transfers are refunded.
     """
     metadata: dict[str, Any] | None = None
     """
@@ -1416,7 +1472,7 @@ class StoredTransaction(ResponseModel):
     """
     postings: list[StoredPosting]
     """
-    The debits and credits, summed by account and side.
+    The debits and credits, summed by account and side. A capture omits what it only released.
     """
     transfers: list[StoredTransfer]
     """
@@ -1434,6 +1490,14 @@ class StoredTransaction(ResponseModel):
     """
     For your own reference, such as a place.
     """
+    state: str | None = None
+    """
+    `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+    """
+    totals: list[TransactionTotals] | None = None
+    """
+    What has become of its amounts, for each ledger.
+    """
     metadata: dict[str, Any] | None = None
     """
     Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
@@ -1446,19 +1510,27 @@ class StoredTransaction(ResponseModel):
 
 class CaptureTransaction(RequestModel):
     """
-    The capture of a held transaction. What is not captured is released.
+    The capture of a held transaction. What is not captured is released. Give at most one of `amount`, `accounts` and `transfers`, or none to capture everything.
     """
 
     model_config = ConfigDict(
         arbitrary_types_allowed=True,
     )
-    id: U128
+    id: U128 | None = None
     """
-    The id of the capture, which is a transaction of its own. A retry with the same id books nothing more.
+    The id of the capture, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+    """
+    amount: U128 | None = None
+    """
+    In minor units. It is divided among the transfers in proportion to what they hold.
+    """
+    accounts: list[AccountAmount] | None = None
+    """
+    It must list every credited account, and at least one amount must be above 0.
     """
     transfers: list[TransferAmount] | None = None
     """
-    Omit it to capture everything. Otherwise it must list every transfer, and at least one amount must be above 0.
+    It must list every transfer, and at least one amount must be above 0.
     """
     metadata: dict[str, Any] | None = None
     """

@@ -283,7 +283,7 @@ impl BooksClient {
         refund: Refund,
         metadata_json: Option<&str>,
     ) -> Result<Result<Response<Booking>, RefundRefusal>> {
-        let id = Id(id);
+        let id = Some(Id(id));
         let metadata = metadata_json.map(|json| Metadata(json.to_owned()));
         let booking = match refund {
             Refund::Part(original, amount) => {

@@ -111,7 +111,7 @@ fn a_request_omits_absent_fields_and_embeds_its_metadata() {
     let text = |metadata| {
         serde_json::to_string(&transfers::CreateReversal {
             accounting_date: None,
-            id: Id(7),
+            id: Some(Id(7)),
             whole_transaction: None,
             metadata,
         })

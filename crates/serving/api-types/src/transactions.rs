@@ -58,13 +58,32 @@ pub struct TransferAmount {
     pub amount: MinorUnits,
 }
 
-/// The capture of a held transaction. What is not captured is released.
+/// How much to capture for one account that a transaction credits, or to refund from it.
+#[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AccountAmount {
+    /// An account that the transaction credits.
+    pub account_id: Id,
+    /// In minor units.
+    pub amount: MinorUnits,
+}
+
+/// The capture of a held transaction. What is not captured is released. Give at most one of `amount`, `accounts` and
+/// `transfers`, or none to capture everything.
 #[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CaptureTransaction {
-    /// The id of the capture, which is a transaction of its own. A retry with the same id books nothing more.
-    pub id: Id,
-    /// Omit it to capture everything. Otherwise it must list every transfer, and at least one amount must be above 0.
+    /// The id of the capture, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from
+    /// the `Idempotency-Key`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<Id>,
+    /// In minor units. It is divided among the transfers in proportion to what they hold.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub amount: Option<MinorUnits>,
+    /// It must list every credited account, and at least one amount must be above 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accounts: Option<Vec<AccountAmount>>,
+    /// It must list every transfer, and at least one amount must be above 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transfers: Option<Vec<TransferAmount>>,
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
@@ -76,20 +95,30 @@ pub struct CaptureTransaction {
 #[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct VoidTransaction {
-    /// The id of the void, which is a transaction of its own. A retry with the same id books nothing more.
-    pub id: Id,
+    /// The id of the void, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from
+    /// the `Idempotency-Key`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<Id>,
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,
 }
 
-/// A partial or full refund of a transaction.
+/// A refund of a transaction. Give at most one of `amount`, `accounts` and `transfers`, or none to refund all that remains.
 #[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RefundTransaction {
-    /// The id of the refund, which is a transaction of its own. A retry with the same id books nothing more.
-    pub id: Id,
-    /// Omit it to refund all that remains. Otherwise only the listed transfers are refunded.
+    /// The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from
+    /// the `Idempotency-Key`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<Id>,
+    /// In minor units. It is divided among the transfers in proportion to what remains of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub amount: Option<MinorUnits>,
+    /// Only the listed accounts pay back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accounts: Option<Vec<AccountAmount>>,
+    /// Only the listed transfers are refunded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transfers: Option<Vec<TransferAmount>>,
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
@@ -113,6 +142,17 @@ pub struct TransactionResult {
     pub transfers: Vec<TransferResult>,
 }
 
+/// The sums of a transaction's transfers in one ledger.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct TransactionTotals {
+    pub ledger: u32,
+    pub held: Decimal,
+    pub captured: Decimal,
+    pub refunded: Decimal,
+    pub refundable: Decimal,
+}
+
 /// A transaction with the transfers that it was split into.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -125,6 +165,11 @@ pub struct StoredTransaction {
     pub user_data_32: u32,
     pub postings: Vec<Posting>,
     pub transfers: Vec<StoredTransfer>,
+    /// One of [`crate::payments::PAYMENT_STATES`]. An earlier release omits it, and the totals.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub totals: Option<Vec<TransactionTotals>>,
     /// Absent if there is none, or if it is hidden or withheld.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Value>,

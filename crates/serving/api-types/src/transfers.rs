@@ -33,8 +33,10 @@ pub struct Booking {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateRefund {
-    /// The id of the refund, chosen by the client. A retry with the same id books nothing more.
-    pub id: Id,
+    /// The id of the refund, chosen by the client. A retry with the same id books nothing more. Omit it to derive it from
+    /// the `Idempotency-Key`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<Id>,
     /// In minor units. Together, a transfer's refunds never exceed the amount that it posted.
     pub amount: MinorUnits,
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
@@ -46,8 +48,10 @@ pub struct CreateRefund {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateReversal {
-    /// The id of the reversal, chosen by the client. A retry with the same id books nothing more.
-    pub id: Id,
+    /// The id of the reversal, chosen by the client. A retry with the same id books nothing more. Omit it to derive it from
+    /// the `Idempotency-Key`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<Id>,
     /// For a transfer: whether to also reverse all transfers that are linked with it. Default: false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub whole_transaction: Option<bool>,

@@ -314,8 +314,10 @@ fn refusal_detail(result: &str, refused_by: Option<ledger::Control>, new_id_requ
         result => result.replace('_', " "),
     };
     let advice = match new_id_required {
-        true => "This id is used up, so a new attempt needs a new id",
-        false => "A corrected request may use the same id",
+        true => {
+            "This id is used up, so a new attempt needs a new id, and a new idempotency key if it has one"
+        }
+        false => "A corrected request may use the same id. If it has an idempotency key, give it a new one",
     };
     format!("the transfer was refused: {cause}. No money moved. {advice}")
 }

@@ -8,7 +8,7 @@ use api_types::accounts::{Balance, NetBalance, Side, Totals};
 use api_types::ledgers::{Ledger, TrialBalance, TrialBalanceLine};
 use api_types::payments::{Party, PaymentFacts};
 use api_types::problems::ActiveProblem;
-use api_types::transactions::Posting;
+use api_types::transactions::{Posting, TransactionTotals};
 use api_types::values::{Decimal, SignedDecimal};
 use auth::{Filtered, LabeledAccount, Page, ResultNotes, VisibleTransfer, VisibleTrialBalance};
 use ledger::{AccountFlags, AccountReply, Balances, LedgerDescription, TransferReply};
@@ -264,11 +264,14 @@ pub fn transfer(mut view: VisibleTransfer) -> Result<impl Serialize, ApiError> {
     })
 }
 
-/// Sums the transfers' debits and credits by account and side, in order of first appearance.
+/// Sums the transfers' debits and credits by account and side, in order of first appearance. A void counts only among voids.
 fn postings(legs: &[VisibleTransfer]) -> Result<Vec<Posting>, ApiError> {
     let mut posting_indexes = HashMap::new();
     let mut postings: Vec<Posting> = Vec::new();
-    for transfer in legs.iter().map(|leg| &leg.transfer) {
+    let is_void = |it: &&ledger::Transfer| it.flags.contains(ledger::TransferFlags::VOID_PENDING_TRANSFER);
+    let transfers = legs.iter().map(|leg| &leg.transfer);
+    let only_releases = transfers.clone().all(|it| is_void(&it));
+    for transfer in transfers.filter(|it| only_releases || !is_void(it)) {
         let sides = [
             (Side::Debit, transfer.debit_account_id),
             (Side::Credit, transfer.credit_account_id),
@@ -291,8 +294,8 @@ fn postings(legs: &[VisibleTransfer]) -> Result<Vec<Posting>, ApiError> {
     Ok(postings)
 }
 
-/// A transaction as JSON. `legs` are its transfers in order, and must not be empty.
-pub fn transaction(id: u128, legs: Filtered<Vec<VisibleTransfer>>) -> Result<impl Serialize, ApiError> {
+/// A transaction as JSON.
+pub fn transaction(id: u128, details: Filtered<auth::Payment>) -> Result<impl Serialize, ApiError> {
     #[derive(serde::Serialize)]
     struct Transaction<T> {
         id: Decimal,
@@ -301,6 +304,8 @@ pub fn transaction(id: u128, legs: Filtered<Vec<VisibleTransfer>>) -> Result<imp
         user_data_128: Decimal,
         user_data_64: Decimal,
         user_data_32: u32,
+        state: &'static str,
+        totals: Vec<TransactionTotals>,
         postings: Vec<Posting>,
         transfers: Vec<T>,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -308,7 +313,18 @@ pub fn transaction(id: u128, legs: Filtered<Vec<VisibleTransfer>>) -> Result<imp
         #[serde(skip_serializing_if = "Option::is_none")]
         metadata_withheld: Option<&'static str>,
     }
-    let mut legs = legs.into_inner();
+    let totals = details
+        .totals()
+        .into_iter()
+        .map(|(ledger, sums)| TransactionTotals {
+            ledger: ledger.0,
+            held: Decimal(sums.held),
+            captured: Decimal(sums.captured),
+            refunded: Decimal(sums.refunded),
+            refundable: Decimal(sums.captured - sums.refunded),
+        });
+    let state = details.state();
+    let mut legs = Vec::from_iter(details.into_inner().legs.into_iter().map(|it| it.transfer));
     let postings = postings(&legs)?;
     // The transaction's metadata is stored with its first transfer, and shown only once.
     let transaction_metadata = raw_metadata(legs[0].metadata.take())?;
@@ -327,6 +343,8 @@ pub fn transaction(id: u128, legs: Filtered<Vec<VisibleTransfer>>) -> Result<imp
         user_data_128: Decimal(first_leg.user_data_128),
         user_data_64: decimal64(first_leg.user_data_64),
         user_data_32: first_leg.user_data_32,
+        state,
+        totals: totals.collect(),
         postings,
         transfers: legs.into_iter().map(transfer).collect::<Result<_, _>>()?,
         metadata: transaction_metadata,

@@ -2,8 +2,8 @@
 
 use super::{items, new_transaction, new_transfer, number};
 use serde_json::{Value, json};
-use shanraq_client::ledger::{Amount, TransferId};
-use shanraq_client::money::{Booking, Details, FollowUp, LegAmount, Preview};
+use shanraq_client::ledger::{AccountId, Amount, TransferId};
+use shanraq_client::money::{Booking, Details, FollowUp, LegAmount, Portion, Preview};
 use shanraq_client::webhooks::{ReplayFrom, WebhookSettings};
 use shanraq_client::{Client, Request, RequestError, Secret, webhooks};
 
@@ -141,6 +141,25 @@ async fn follow_up(client: &Client, request: &Value) -> Result<Booking, RequestE
         .get("transfers")
         .map(|all| items(all).map(leg_amount).collect());
     let amounts = amounts.as_deref();
+    let account_amount = |it: &Value| {
+        (
+            AccountId(number(&it["account_id"])),
+            Amount(number(&it["amount"])),
+        )
+    };
+    let total = request.get("amount").map(|it| Portion::Total(Amount(number(it))));
+    let by_account = request
+        .get("accounts")
+        .map(|all| Portion::Accounts(items(all).map(account_amount).collect()));
+    match (text(&request["op"]), total.or(by_account)) {
+        ("capture_transaction", Some(portion)) => {
+            return client.capture_portion(transaction, &portion, &own).await;
+        }
+        ("refund_transaction", Some(portion)) => {
+            return client.refund_portion(transaction, &portion, &own).await;
+        }
+        _ => {}
+    }
     match text(&request["op"]) {
         "refund" => {
             client

@@ -2,7 +2,7 @@
 
 use crate::rest::without_nulls;
 use crate::{Request, RequestError};
-use ledger::{Amount, Posting, Side, TransactionHead, Transfer, TransferFlags, TransferId};
+use ledger::{AccountId, Amount, Posting, Side, TransactionHead, Transfer, TransferFlags, TransferId};
 use serde_json::{Value, json};
 
 /// What a new payment can have beside its amounts.
@@ -32,7 +32,7 @@ pub struct NewTransaction {
 /// A capture, void, refund or reversal.
 #[derive(Clone, Debug)]
 pub struct FollowUp {
-    /// Its own id. A repeat with the same id books nothing more.
+    /// Its own id. A repeat with the same id books nothing more. With an idempotency key, 0 lets the node derive it.
     pub id: u128,
     /// A JSON object of at most 4 KiB.
     pub metadata: Option<Value>,
@@ -49,6 +49,26 @@ pub struct LegAmount {
     pub amount: Amount,
 }
 
+/// How much of a transaction to capture or refund. The node divides it among the legs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Portion {
+    /// One amount for the whole transaction.
+    Total(Amount),
+    /// An amount for each account that the transaction credits.
+    Accounts(Vec<(AccountId, Amount)>),
+}
+
+impl Portion {
+    pub(super) fn to_json(&self) -> Value {
+        let item = |(account, amount): &(AccountId, Amount)| json!({ "account_id": account.to_string(), "amount": amount.to_string() });
+        match self {
+            Self::Total(amount) => json!({ "amount": amount.to_string() }),
+            Self::Accounts(listed) => json!({ "accounts": Vec::from_iter(listed.iter().map(item)) }),
+        }
+    }
+}
+
 impl FollowUp {
     /// A follow-up without metadata or an idempotency key.
     #[must_use]
@@ -61,7 +81,7 @@ impl FollowUp {
     }
 
     pub(super) fn to_request(&self, path: String, mut fields: Value) -> Request {
-        fields["id"] = json!(self.id.to_string());
+        fields["id"] = json!(unless_zero(self.id));
         fields["metadata"] = json!(self.metadata);
         let mut request = Request::post(path, fields).idempotent();
         request.idempotency_key.clone_from(&self.idempotency_key);

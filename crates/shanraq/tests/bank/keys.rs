@@ -176,6 +176,47 @@ fn a_payment_across_shards_is_found_whole_after_a_restart_and_a_replay() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
+fn keys_and_amounts_settle_an_order_across_shards_once_despite_a_restart_and_a_replay() {
+    let mut bank = Bank::start(2);
+    let (sale, legs) = hold_sale(&mut bank, "Shop");
+    let steps = [
+        ("capture", "shipment", json!({ "amount": 99 })),
+        ("refunds", "first return", json!({ "amount": 33 })),
+        (
+            "refunds",
+            "fee",
+            json!({ "accounts": [{ "account_id": "2", "amount": 7 }] }),
+        ),
+        ("reversal", "rest", json!({})),
+    ];
+    let run = |bank: &Bank, expected: u16| {
+        let ids = steps.each_ref().map(|(route, key, body)| {
+            let path = format!("/v1/transactions/{sale}/{route}");
+            let (status, response) = request_with_key(bank, "POST", &path, body, key);
+            assert_eq!(status, expected, "{key}: {response}");
+            number(&response["id"])
+        });
+        let other_route = format!("/v1/transfers/{}/refunds", legs[0]);
+        let reused_id = json!({ "id": ids[1].to_string(), "amount": 1 });
+        assert_eq!(
+            request_with_key(bank, "POST", &other_route, &reused_id, "again").0,
+            409
+        );
+        let order = bank.get(&format!("/v1/transactions/{sale}"));
+        assert_eq!(order["state"], "refunded");
+        assert_eq!(order["totals"][0]["refunded"], "99");
+        ids
+    };
+    let ids = run(&bank, 201);
+    bank.environment.kill_and_restart();
+    assert_eq!(run(&bank, 200), ids);
+    bank.restore(0, "");
+    assert_eq!(bank.replay().code, 0);
+    assert_eq!(run(&bank, 200), ids);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
 fn no_shard_replays_its_part_of_a_batch_whose_key_was_reused() {
     let mut bank = Bank::start(2);
     let [on_last, replacement] = attempts::<2>(&mut bank, 7);

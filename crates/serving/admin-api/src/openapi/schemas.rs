@@ -13,6 +13,7 @@ use crate::openapi::node_schemas::node_schemas;
 use crate::openapi::request_schemas::{
     METADATA_DESCRIPTION, new_event_schemas, own_reference, posting_fields, query_schemas, user_data_fields,
 };
+use api_types::payments::PAYMENT_STATES;
 use ledger::{CancelTransferResult, CreateAccountResult, CreateTransferResult, DescribeLedgerResult};
 use serde_json::{Map, Value, json};
 use wire::flags;
@@ -525,7 +526,10 @@ fn transaction_schemas() -> Vec<Field> {
         ("code", code("The user-defined transaction category.")),
         (
             "postings",
-            array_of("Posting", "The debits and credits, summed by account and side."),
+            array_of(
+                "Posting",
+                "The debits and credits, summed by account and side. A capture omits what it only released.",
+            ),
         ),
         (
             "transfers",
@@ -576,11 +580,39 @@ fn transaction_schemas() -> Vec<Field> {
             ),
         ),
         (
+            "TransactionTotals",
+            response_schema(
+                "The sums of a transaction's transfers in one ledger, in minor units, as far as you may read its captures and refunds.",
+                vec![
+                    ("ledger", uint32("The ledger's number.")),
+                    ("held", uint128("What is still reserved.")),
+                    ("captured", uint128("What was posted, at once or by a capture.")),
+                    ("refunded", uint128("How much of that was refunded.")),
+                    ("refundable", uint128("How much of that can still be refunded.")),
+                ],
+                vec![],
+            ),
+        ),
+        (
             "StoredTransaction",
             response_schema(
                 "A committed transaction.",
                 join_fields(stored_fields, user_data_fields(uint128)),
                 vec![
+                    (
+                        "state",
+                        string_enum(
+                            &PAYMENT_STATES,
+                            "`held` while any transfer is reserved. `refunded` once all that was posted has been refunded.",
+                        ),
+                    ),
+                    (
+                        "totals",
+                        array_of(
+                            "TransactionTotals",
+                            "What has become of its amounts, for each ledger.",
+                        ),
+                    ),
                     ("metadata", any_object(METADATA_DESCRIPTION)),
                     metadata_withheld(),
                 ],

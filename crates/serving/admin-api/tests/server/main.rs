@@ -20,6 +20,7 @@ mod login_page;
 mod metrics;
 mod monitoring;
 mod openapi;
+mod orders;
 mod passkeys;
 mod payments;
 mod recovery;

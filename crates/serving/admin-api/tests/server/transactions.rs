@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use wire::derive_leg_id;
 
 /// A negative amount is a debit.
-fn transaction(id: u32, postings: &[(u128, i32)]) -> Value {
+pub fn transaction(id: u32, postings: &[(u128, i32)]) -> Value {
     let postings = postings.iter().map(|&(account, amount)| {
         let side = if amount < 0 { "debit" } else { "credit" };
         json!({ "account_id": account, "ledger": 978, "side": side, "amount": amount.abs() })
@@ -16,7 +16,7 @@ fn transaction(id: u32, postings: &[(u128, i32)]) -> Value {
 }
 
 /// Holds 90 for account 2 and 10 for account 3, as transaction 7.
-async fn hold_sale(bank: &Bank) -> Value {
+pub async fn hold_sale(bank: &Bank) -> Value {
     let mut sale = transaction(7, &[(WALLET, -100), (2, 90), (3, 10)]);
     sale["pending"] = json!(true);
     bank.post(&bank.root_key, "/v1/transactions", sale).await.ok()
@@ -29,11 +29,11 @@ fn amounts(legs: &[(u32, u32)]) -> Value {
         .collect()
 }
 
-async fn post(bank: &Bank, path: &str, body: Value) -> String {
+pub async fn post(bank: &Bank, path: &str, body: Value) -> String {
     outcome(&bank.post(&bank.root_key, &format!("/v1/{path}"), body).await)
 }
 
-async fn send_with_key(bank: &Bank, method: &str, path: &str, body: Value) -> HttpResponse {
+pub async fn send_with_key(bank: &Bank, method: &str, path: &str, body: Value) -> HttpResponse {
     let authorization = format!("Bearer {}", bank.root_key);
     let headers = [
         ("authorization", authorization.as_str()),
@@ -44,7 +44,7 @@ async fn send_with_key(bank: &Bank, method: &str, path: &str, body: Value) -> Ht
     bank.server.send(method, &path, &headers, body.as_bytes()).await
 }
 
-async fn available(bank: &Bank) -> Value {
+pub async fn available(bank: &Bank) -> Value {
     let path = format!("/v1/accounts/{WALLET}");
     bank.get(&bank.root_key, &path).await.ok()["available"].take()
 }

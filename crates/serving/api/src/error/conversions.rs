@@ -23,6 +23,9 @@ impl From<AuthError> for ApiError {
             AuthError::Unauthenticated(reason) => Self::Unauthenticated(reason),
             AuthError::NotAllowed(operation) => Self::NotAllowed(operation),
             AuthError::TransfersNotAllowed(indexes) => Self::TransfersNotAllowed(indexes),
+            AuthError::RefundIdUsed => Self::TransferConflict {
+                result: ledger::CreateTransferResult::ExistsWithDifferentFlags.name(),
+            },
             AuthError::Forbidden(reason) => Self::Forbidden(reason),
             AuthError::AccessChangeRejected(reason) => Self::AccessChangeRejected(reason),
             AuthError::LoginRefused => Self::LoginRefused,

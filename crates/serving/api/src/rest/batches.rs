@@ -329,12 +329,8 @@ async fn get_account(state: ApiState, call: Call, input: Input) -> RestResult<St
 async fn get_transaction(state: ApiState, call: Call, input: Input) -> RestResult<StoredTransaction> {
     let id = params::path_id(&input.path_value)?;
     params::parse_query(input.uri.query(), &[])?;
-    let legs = state.gateway.transaction(call.auth_request(), id).await?;
-    let legs = state
-        .gateway
-        .with_payment_facts(call.auth_request(), legs)
-        .await?;
-    large_response(move || views::transaction(id, legs)).await
+    let details = state.gateway.transaction_details(call.auth_request(), id).await?;
+    large_response(move || views::transaction(id, details)).await
 }
 
 async fn account_transfers(state: ApiState, call: Call, input: Input) -> RestResult<TransferPage> {

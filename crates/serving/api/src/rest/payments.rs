@@ -28,7 +28,7 @@ const LIMIT_MAX: u32 = 100;
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
-        Operation::new(Reader, Permission::ReadBooks, "getPayment", "Get the whole payment to which a transfer belongs: its legs, captures and refunds.")
+        Operation::new(Reader, Permission::ReadBooks, "getPayment", "Get the whole payment to which a transfer or transaction belongs: its legs, captures and refunds.")
             .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::LOOKUP_TRANSFERS)
             .rest(RestBinding::new("GET", "/v1/transfers/{id}/payment").parameters(&["TransferId", "WithAuthor"]).error_statuses(&[404]))
             .handler(get_payment),

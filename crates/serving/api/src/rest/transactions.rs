@@ -10,13 +10,16 @@ use crate::rest::input::Input;
 use crate::rest::params;
 use crate::rest::reply::RestResult;
 use crate::rest::requests::ParsedTransaction;
-use crate::rest::transfers::{BOOKED, follow_up, follow_up_response};
+use crate::rest::transfers::{BOOKED, FollowUpCall, follow_up_response};
 use crate::service::call::Call;
 use crate::service::state::{ApiState, split_transaction};
-use api_types::transactions::{CaptureTransaction, RefundTransaction, TransferAmount, VoidTransaction};
+use api_types::transactions::{
+    AccountAmount, CaptureTransaction, RefundTransaction, TransferAmount, VoidTransaction,
+};
 use api_types::transfers::{Booking, CreateReversal};
-use auth::{LegAmount, PaymentText, Permission, action};
-use ledger::{Amount, Transfer, TransferFlags, TransferId};
+use api_types::values::MinorUnits;
+use auth::{KeyScope, PaymentText, Permission, Portion, action};
+use ledger::{AccountId, Amount, Transfer, TransferFlags, TransferId};
 
 const RELEASED: (u16, &str) = (201, "This request released the money.");
 
@@ -38,7 +41,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
             .rest(RestBinding::new("POST", "/v1/transactions/{id}/void")
                 .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransactionId", "IdempotencyKey"]).books(&[RELEASED]))
             .handler(void_transaction),
-        Operation::new(Writer, Permission::Post, "refundTransaction", "Atomically refund part of a transaction, with an amount per transfer.")
+        Operation::new(Writer, Permission::Post, "refundTransaction", "Atomically refund part of a transaction: one amount, or one for each account or transfer.")
             .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
             .rest(RestBinding::new("POST", "/v1/transactions/{id}/refunds")
                 .parameters(&["TransactionId", "IdempotencyKey"]).books(&[BOOKED]))
@@ -65,12 +68,24 @@ pub(super) fn legs_and_text(
     Ok((legs, text))
 }
 
-fn leg_amounts(listed: Vec<TransferAmount>) -> Vec<LegAmount> {
-    let amounts = listed.into_iter().map(|entry| LegAmount {
-        transfer_id: TransferId(entry.transfer_id.0),
-        amount: Amount(entry.amount.0),
-    });
-    amounts.collect()
+fn portion(
+    amount: Option<MinorUnits>,
+    accounts: Option<Vec<AccountAmount>>,
+    transfers: Option<Vec<TransferAmount>>,
+) -> Result<Portion, ApiError> {
+    let by_account = |it: AccountAmount| (AccountId(it.account_id.0), Amount(it.amount.0));
+    let by_leg = |it: TransferAmount| (TransferId(it.transfer_id.0), Amount(it.amount.0));
+    match (amount, accounts, transfers) {
+        (None, None, None) => Ok(Portion::All),
+        (Some(amount), None, None) => Ok(Portion::Total(Amount(amount.0))),
+        (None, Some(listed), None) => Ok(Portion::Accounts(listed.into_iter().map(by_account).collect())),
+        (None, None, Some(listed)) => Ok(Portion::Legs(listed.into_iter().map(by_leg).collect())),
+        (amount, ..) => {
+            let field = if amount.is_some() { "amount" } else { "accounts" };
+            let detail = "must be the only one of `amount`, `accounts` and `transfers`";
+            Err(BodyPath::Key(&BodyPath::Root, field).invalid(detail))
+        }
+    }
 }
 
 async fn capture_transaction(
@@ -80,11 +95,19 @@ async fn capture_transaction(
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
     let body = input.read(&state, &call).await?.parse_with_nulls()?;
-    let listed = body.transfers.map(leg_amounts);
-    let capture = follow_up(&input.headers, body.id, body.metadata)?;
+    let portion = portion(body.amount, body.accounts, body.transfers)?;
+    let origin = FollowUpCall {
+        state: &state,
+        call: &call,
+        headers: &input.headers,
+        original,
+    };
+    let capture = origin
+        .follow_up(KeyScope::CaptureOrVoid, body.id, body.metadata)
+        .await?;
     let result = state
         .gateway
-        .capture_transaction(call.auth_request(), original, listed.as_deref(), &capture)
+        .capture_transaction(call.auth_request(), original, &portion, &capture)
         .await?;
     follow_up_response(capture.id, &result)
 }
@@ -96,7 +119,15 @@ async fn void_transaction(
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
     let body = input.read(&state, &call).await?.parse_with_nulls()?;
-    let void = follow_up(&input.headers, body.id, body.metadata)?;
+    let origin = FollowUpCall {
+        state: &state,
+        call: &call,
+        headers: &input.headers,
+        original,
+    };
+    let void = origin
+        .follow_up(KeyScope::CaptureOrVoid, body.id, body.metadata)
+        .await?;
     let result = state
         .gateway
         .void_transaction(call.auth_request(), original, &void)
@@ -111,11 +142,17 @@ async fn refund_transaction(
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
     let body = input.read(&state, &call).await?.parse_with_nulls()?;
-    let listed = body.transfers.map(leg_amounts);
-    let refund = follow_up(&input.headers, body.id, body.metadata)?;
+    let portion = portion(body.amount, body.accounts, body.transfers)?;
+    let origin = FollowUpCall {
+        state: &state,
+        call: &call,
+        headers: &input.headers,
+        original,
+    };
+    let refund = origin.follow_up(KeyScope::Refund, body.id, body.metadata).await?;
     let result = state
         .gateway
-        .refund_transaction(call.auth_request(), original, listed.as_deref(), &refund)
+        .refund_transaction(call.auth_request(), original, &portion, &refund)
         .await?;
     follow_up_response(refund.id, &result)
 }
@@ -131,10 +168,16 @@ async fn reverse_transaction(
         let detail = "must not be false here; use /v1/transactions/{id}/refunds to refund a part";
         return Err(BodyPath::Key(&BodyPath::Root, "whole_transaction").invalid(detail));
     }
-    let reversal = super::transfers::reversal(&input.headers, body)?;
+    let origin = FollowUpCall {
+        state: &state,
+        call: &call,
+        headers: &input.headers,
+        original,
+    };
+    let reversal = origin.reversal(body).await?;
     let result = state
         .gateway
-        .refund_transaction(call.auth_request(), original, None, &reversal)
+        .refund_transaction(call.auth_request(), original, &Portion::All, &reversal)
         .await?;
     follow_up_response(reversal.id, &result)
 }

@@ -20,7 +20,7 @@ use api_types::transfers::{
 };
 use api_types::values::{Decimal, Id, Metadata};
 use auth::action::{self, PUT_TRANSFER};
-use auth::{FollowUp, HoldState, PaymentText, Permission, RequestKey, TransactionResult};
+use auth::{FollowUp, HoldState, KeyScope, PaymentText, Permission, RequestKey, TransactionResult};
 use axum::http::{HeaderMap, StatusCode};
 use ledger::{
     Amount, CreateTransferResult, TransactionOutcome, Transfer, TransferFlags, TransferId, TransferReply,
@@ -168,32 +168,53 @@ pub(super) async fn repeated_hold_state(
     Ok(name.unwrap_or("open").to_owned())
 }
 
-pub(super) fn follow_up(
-    headers: &HeaderMap,
-    Id(id): Id,
-    metadata: Option<Metadata>,
-) -> Result<FollowUp, ApiError> {
-    if matches!(id, 0 | u128::MAX) {
-        return Err(BodyPath::Key(&BodyPath::Root, "id").invalid("must not be 0 or 2^128 - 1"));
-    }
-    Ok(FollowUp {
-        id,
-        text: PaymentText {
-            metadata: metadata.map(|json| json.0),
-            reference: None,
-        },
-        accounting_date: None,
-        idempotency_key: idempotency_key(headers)?.map(<[u8]>::to_vec),
-    })
+/// A request that acts on an earlier transfer or transaction, before its body is interpreted.
+pub(super) struct FollowUpCall<'a> {
+    pub state: &'a ApiState,
+    pub call: &'a Call,
+    pub headers: &'a HeaderMap,
+    pub original: u128,
 }
 
-pub(super) fn reversal(headers: &HeaderMap, body: CreateReversal) -> Result<FollowUp, ApiError> {
-    let path = BodyPath::Key(&BodyPath::Root, "accounting_date");
-    let date = body.accounting_date.map(|text| requests::parse_day(&text, &path));
-    Ok(FollowUp {
-        accounting_date: date.transpose()?,
-        ..follow_up(headers, body.id, body.metadata)?
-    })
+impl FollowUpCall<'_> {
+    pub(super) async fn follow_up(
+        &self,
+        scope: KeyScope,
+        id: Option<Id>,
+        metadata: Option<Metadata>,
+    ) -> Result<FollowUp, ApiError> {
+        let invalid_id = |detail| Err(BodyPath::Key(&BodyPath::Root, "id").invalid(detail));
+        let key = idempotency_key(self.headers)?;
+        let id = match (id, key) {
+            (Some(Id(0 | u128::MAX)), _) => return invalid_id("must not be 0 or 2^128 - 1"),
+            (Some(Id(id)), _) => id,
+            (None, None) => return invalid_id("is missing; give an id, or the header Idempotency-Key"),
+            (None, Some(key)) => {
+                let (gateway, request) = (&self.state.gateway, self.call.auth_request());
+                gateway
+                    .derive_follow_up_id(request, scope, key, self.original)
+                    .await?
+            }
+        };
+        Ok(FollowUp {
+            id,
+            text: PaymentText {
+                metadata: metadata.map(|json| json.0),
+                reference: None,
+            },
+            accounting_date: None,
+            idempotency_key: key.map(<[u8]>::to_vec),
+        })
+    }
+
+    pub(super) async fn reversal(&self, body: CreateReversal) -> Result<FollowUp, ApiError> {
+        let path = BodyPath::Key(&BodyPath::Root, "accounting_date");
+        let date = body.accounting_date.map(|text| requests::parse_day(&text, &path));
+        Ok(FollowUp {
+            accounting_date: date.transpose()?,
+            ..self.follow_up(KeyScope::Refund, body.id, body.metadata).await?
+        })
+    }
 }
 
 /// `id` is that of the one new transfer, or of the transaction that the new transfers form.
@@ -224,7 +245,13 @@ async fn refund_transfer(state: ApiState, call: Call, mut input: Input<CreateRef
     if amount.0 == 0 {
         return Err(BodyPath::Key(&BodyPath::Root, "amount").invalid("must be above 0"));
     }
-    let refund = follow_up(&input.headers, id, metadata)?;
+    let origin = FollowUpCall {
+        state: &state,
+        call: &call,
+        headers: &input.headers,
+        original: original.0,
+    };
+    let refund = origin.follow_up(KeyScope::Refund, id, metadata).await?;
     let result = state
         .gateway
         .refund_transfer(call.auth_request(), original, Some(Amount(amount.0)), &refund)
@@ -240,7 +267,13 @@ async fn reverse_transfer(
     let original = TransferId(params::path_id(&input.path_value)?);
     let body = input.read(&state, &call).await?.parse_with_nulls()?;
     let is_whole = body.whole_transaction;
-    let reversal = reversal(&input.headers, body)?;
+    let origin = FollowUpCall {
+        state: &state,
+        call: &call,
+        headers: &input.headers,
+        original: original.0,
+    };
+    let reversal = origin.reversal(body).await?;
     let (gateway, request) = (&state.gateway, call.auth_request());
     let result = match is_whole {
         Some(true) => gateway.reverse_chain(request, original, &reversal).await?,

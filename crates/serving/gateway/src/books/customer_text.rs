@@ -160,6 +160,7 @@ impl Gateway {
         Ok(Payments {
             stored: self.with_encrypted_texts(events, plaintexts),
             texts,
+            unused_ids: Vec::new(),
         })
     }
 
@@ -245,6 +246,7 @@ impl Gateway {
                 metadata,
             },
             texts: Vec::from_iter(text),
+            unused_ids: Vec::new(),
         })
     }
 

@@ -1,35 +1,28 @@
 //! Captures and voids a held transaction. One linked chain resolves all of its holds, so it fails as a whole if any of
 //! them has expired or was resolved.
 
-use super::follow_up::amounts_by_leg;
 use super::idempotency::KeyScope;
-use super::{FollowUp, HoldState, LegAmount, TransactionResult};
+use super::portions::divide;
+use super::{FollowUp, HoldState, Portion, TransactionResult};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
 use ledger::{Amount, TimestampNs, Transfer, TransferFlags, TransferId};
 
 impl Gateway {
-    /// Posts every hold in full, or the listed amounts. A list must name every hold, and an amount of 0 voids that one.
+    /// Posts a portion of the holds, and releases the rest. A list must cover every hold, and an amount of 0 voids one.
     #[boxed]
     pub async fn capture_transaction(
         &self,
         request: Request<'_>,
         held: u128,
-        listed: Option<&[LegAmount]>,
+        portion: &Portion,
         capture: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
         let mut holds = self.legs_to_follow_up(request, held).await?;
-        if let Some(listed) = listed {
-            let amounts = amounts_by_leg(&holds, listed)?;
-            for (hold, amount) in holds.iter_mut().zip(amounts) {
-                let Some(amount) = amount else {
-                    let detail = format!(
-                        "must also list transfer {}; an amount of 0 releases it",
-                        hold.id.0
-                    );
-                    return Err(AuthError::invalid_field("/transfers", detail));
-                };
-                hold.amount = amount;
+        if let Some(shares) = portion.shares(&holds)? {
+            let held = Vec::from_iter(holds.iter().map(|it| Some(it.amount.0)));
+            for (hold, amount) in holds.iter_mut().zip(divide(&shares, &held)) {
+                hold.amount = Amount(amount.ok_or_else(|| portion.omission_of(hold))?);
             }
         }
         self.post_or_void_all(request, holds, capture).await

@@ -26,15 +26,15 @@ pub struct RequestKey {
     client: ActorId,
     key_bytes: Vec<u8>,
     pub(super) allows_any_shard: bool,
-    /// For a reversal, whose amounts depend on other refunds and not on the request.
-    pub(super) ignores_amounts: bool,
+    /// What the markers describe, if the transfers depend on other refunds and not only on the request.
+    pub(super) marked_request: Option<Box<Write>>,
     /// For a payment file, whose batches all share these markers.
     pub(super) file_markers: Option<IdempotencyMarkers>,
 }
 
-/// The kinds of request that derive no ids from their key. As with [`RequestKind`], each has its own keys.
-#[derive(Clone, Copy)]
-pub(super) enum KeyScope {
+/// The kinds of request that have their own keys, in addition to each [`RequestKind`].
+#[derive(Clone, Copy, Debug)]
+pub enum KeyScope {
     Refund,
     CaptureOrVoid,
     PaymentFile,
@@ -52,7 +52,7 @@ impl RequestKey {
             client: request.caller.actor_id(),
             key_bytes: [&*keys::unquoted(header_value), suffix.as_bytes()].concat(),
             allows_any_shard: true,
-            ignores_amounts: false,
+            marked_request: None,
             file_markers: None,
         }
     }
@@ -79,13 +79,6 @@ impl RequestKey {
         let (client, key) = (self.client, self.key_bytes.as_slice());
         to_node_markers(match request {
             Write::Accounts(events) => keys::marks_of_accounts(client, key, events),
-            Write::Transfers(events) if self.ignores_amounts => {
-                let mut events = events.clone();
-                for transfer in &mut events.stored.events {
-                    transfer.amount.0 = 0;
-                }
-                keys::marks_of_transfers(client, key, kind, &events)
-            }
             Write::Transfers(events) => keys::marks_of_transfers(client, key, kind, events),
             Write::Ledger(_) => unreachable!("describing a ledger takes no idempotency key"),
         })
@@ -145,7 +138,7 @@ impl Gateway {
             client,
             key_bytes: key_bytes.to_vec(),
             allows_any_shard: false,
-            ignores_amounts: false,
+            marked_request: None,
             file_markers: None,
         };
         let unquoted = keys::unquoted(header_value);
@@ -223,6 +216,34 @@ impl Gateway {
             anchor.map_or(id, |anchor| self.node.derive_beside(anchor, id))
         });
         ids.collect()
+    }
+
+    /// The id that a key derives for a capture, a void or a refund. It is on the shard of `original`.
+    #[boxed]
+    pub async fn derive_follow_up_id(
+        &self,
+        request: Request<'_>,
+        scope: KeyScope,
+        header_value: &[u8],
+        original: u128,
+    ) -> Result<u128, AuthError> {
+        let mut key = RequestKey::scoped(request, scope, header_value);
+        if let Some(cutoff) = self.node.access().authentication_enabled_at() {
+            let anonymous_key = RequestKey {
+                client: ANONYMOUS,
+                ..RequestKey::scoped(request, scope, header_value)
+            };
+            let usage = self.key_usage(
+                request.deadline,
+                &anonymous_key,
+                (RequestKind::Transaction, 0),
+                cutoff,
+            );
+            if usage.await?.marker_row.is_some() {
+                key = anonymous_key;
+            }
+        }
+        Ok(self.node.derive_beside(original, key.derived_id(0)))
     }
 
     /// Binds a key to the content of a payment file, and returns it for the file's batches. Fails if the caller has used

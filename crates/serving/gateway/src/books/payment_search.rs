@@ -91,12 +91,7 @@ impl PaymentQuery {
             Some(_) => payment
                 .transfers()
                 .find(|it| it.transfer.reference == self.reference),
-            // A leg that resolves an earlier hold leads to that hold's payment, so a later page could not find this one there.
-            None => payment
-                .legs
-                .iter()
-                .find(|it| it.transfer.transfer.pending_id.0 == 0 && self.matches(it))
-                .or(Some(first_match)),
+            None => Some(first_match),
         };
         Some(anchor.map_or(found_at, |it| it.transfer.transfer.id))
     }

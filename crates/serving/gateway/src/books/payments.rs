@@ -6,9 +6,9 @@ use crate::action::FEED;
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
 use evidence::record::SubjectKind;
-use ledger::{Transfer, TransferFlags, TransferId};
+use ledger::{LedgerId, Transfer, TransferFlags, TransferId};
 use payment_view::Completeness;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::time::{Duration, Instant};
 
 /// The block that names an author may have to come from the archive.
@@ -23,7 +23,35 @@ pub struct Payment {
     pub follow_ups: Vec<TransferDetails>,
 }
 
+/// The sums of a payment's transfers in one ledger, in minor units.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LedgerTotals {
+    /// What is still reserved.
+    pub held: u128,
+    /// What was posted, at once or by a capture.
+    pub captured: u128,
+    pub refunded: u128,
+}
+
 impl Payment {
+    /// The totals of each ledger.
+    #[must_use]
+    pub fn totals(&self) -> BTreeMap<LedgerId, LedgerTotals> {
+        let mut totals = BTreeMap::<LedgerId, LedgerTotals>::new();
+        for details in self.transfers() {
+            let Transfer { ledger, amount, .. } = details.transfer.transfer;
+            let sums = totals.entry(ledger).or_default();
+            if is_held(details) {
+                sums.held = sums.held.saturating_add(amount.0);
+            }
+            if let Some(refunds) = &details.refunds {
+                sums.captured = sums.captured.saturating_add(amount.0);
+                sums.refunded = sums.refunded.saturating_add(refunds.total.0);
+            }
+        }
+        totals
+    }
+
     pub(super) fn transfers(&self) -> impl Iterator<Item = &TransferDetails> {
         self.legs.iter().chain(&self.follow_ups)
     }
@@ -34,10 +62,6 @@ impl Payment {
         let posted = || {
             self.transfers()
                 .filter_map(|it| Some((it.transfer.transfer.amount, it.refunds.as_ref()?.total)))
-        };
-        let is_held = |leg: &TransferDetails| {
-            leg.transfer.transfer.flags.contains(TransferFlags::PENDING)
-                && !matches!(leg.hold, Some(HoldState::Resolved(_)))
         };
         let has_posted = self
             .transfers()
@@ -54,37 +78,64 @@ impl Payment {
 }
 
 impl Gateway {
-    /// The payment to which a transfer belongs.
+    /// The payment to which a transfer belongs, or else the transaction with this id.
     #[boxed]
     pub async fn payment(
         &self,
         request: Request<'_>,
         id: TransferId,
     ) -> Result<Filtered<Payment>, AuthError> {
-        let found = self.lookup_transfers(request, vec![id]).await?.into_inner();
-        let row = found.items.first().ok_or(AuthError::NotFound("transfer"))?;
-        let payment = self
-            .payment_of(request, &self.read_filter(request, None)?, row)
-            .await?;
+        let filter = self.read_filter(request, None)?;
+        request.note(SubjectKind::Transfer, [id.0]);
+        let row = self.transfer_or_first_leg(request, &filter, id).await?;
+        self.abuse.record_lookup(request.caller, 1, row.is_some().into());
+        let row = row.ok_or(AuthError::NotFound("transfer"))?;
+        request.note_revealed(std::iter::once(&row.transfer));
+        let payment = self.payment_of(request, &filter, &row).await?;
         self.note_payment(request, &payment);
         Ok(Filtered(payment))
+    }
+
+    async fn transfer_or_first_leg(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        id: TransferId,
+    ) -> Result<Option<VisibleTransfer>, AuthError> {
+        let ids = vec![id, TransferId(self.leg_id(id.0, 0))];
+        let found = self.visible_transfers(request, filter, ids).await?;
+        Ok(found.into_iter().min_by_key(|it| it.transfer.id != id))
+    }
+
+    /// A transaction with the captures, voids and expiries of its holds. Refunds are known only by their totals.
+    #[boxed]
+    pub async fn transaction_details(
+        &self,
+        request: Request<'_>,
+        id: u128,
+    ) -> Result<Filtered<Payment>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        let details_of = |rows| self.details_of(request, &filter, rows, Completeness::BestEffort);
+        let legs = details_of(self.transaction(request, id).await?.into_inner()).await?;
+        let mut resolutions = outside(&legs, follow_ups_of(&legs));
+        resolutions.retain(|it| it.transfer.pending_id.0 != 0);
+        let follow_ups = details_of(resolutions).await?;
+        Ok(Filtered(Payment { legs, follow_ups }))
     }
 
     /// The user who submitted a transfer, if the feed would show that to the caller and the journal answers in time.
     #[boxed]
     pub async fn booked_by(&self, request: Request<'_>, id: TransferId) -> Option<String> {
         let filter = self.read_filter(request, Some(&FEED)).ok()?;
-        let row = self
-            .visible_transfers(request, &filter, vec![id])
-            .await
-            .ok()?
-            .pop()?;
+        let row = self.transfer_or_first_leg(request, &filter, id).await.ok()??;
         // An imported transfer's time does not locate its request.
         if row.transfer.flags.contains(TransferFlags::IMPORTED) {
             return None;
         }
         let deadline = request.deadline.min(Instant::now() + AUTHOR_WAIT_MAX);
-        let read = self.node.schedule_authors(vec![(id, row.transfer.timestamp)]);
+        let read = self
+            .node
+            .schedule_authors(vec![(row.transfer.id, row.transfer.timestamp)]);
         let author = self.await_read(deadline, read).await.ok()?.pop()?;
         self.node.access().actor(author).map(|user| user.name.clone())
     }
@@ -134,17 +185,21 @@ impl Gateway {
             .await?
             .root_of(row.as_member());
         let ids = self.await_read(request.deadline, self.node.chain(root)).await?;
-        let rows = self.visible_transfers(request, filter, ids.clone()).await?;
+        let mut rows = self.visible_transfers(request, filter, ids).await?;
+        // A leg that resolves an earlier hold belongs to the payment of that hold.
+        let chain: HashSet<TransferId> = rows.iter().map(|it| it.transfer.id).collect();
+        let holds = rows.iter().map(|it| it.transfer.pending_id);
+        let holds = holds.filter(|id| id.0 != 0 && !chain.contains(id)).collect();
+        let holds = self.visible_transfers(request, filter, holds).await?;
+        let holds: HashSet<TransferId> = holds.iter().map(|it| it.transfer.id).collect();
+        rows.retain(|it| !holds.contains(&it.transfer.pending_id));
         let legs = self
             .details_of(request, filter, rows, Completeness::Required)
             .await?;
         if legs.is_empty() {
             return Err(AuthError::NotFound("transfer"));
         }
-        let (mut follow_ups, mut rows) = (Vec::new(), follow_ups_of(&legs));
-        // A chain may capture its own hold.
-        let leg_ids: HashSet<TransferId> = ids.into_iter().collect();
-        rows.retain(|it| it.is_expiry || !leg_ids.contains(&it.transfer.id));
+        let (mut follow_ups, mut rows) = (Vec::new(), outside(&legs, follow_ups_of(&legs)));
         while !rows.is_empty() {
             let details = self
                 .details_of(request, filter, rows, Completeness::Required)
@@ -155,6 +210,21 @@ impl Gateway {
         follow_ups.sort_by_key(|it| it.transfer.transfer.timestamp);
         Ok(Payment { legs, follow_ups })
     }
+}
+
+/// A hold counts as open if the caller may not read what resolved it.
+fn is_held(details: &TransferDetails) -> bool {
+    let row = &details.transfer;
+    row.transfer.flags.contains(TransferFlags::PENDING)
+        && !row.is_expiry
+        && !matches!(details.hold, Some(HoldState::Resolved(_)))
+}
+
+/// The rows that are not legs themselves, because a chain may capture its own hold.
+fn outside(legs: &[TransferDetails], mut rows: Vec<VisibleTransfer>) -> Vec<VisibleTransfer> {
+    let leg_ids: HashSet<TransferId> = legs.iter().map(|it| it.transfer.transfer.id).collect();
+    rows.retain(|it| it.is_expiry || !leg_ids.contains(&it.transfer.id));
+    rows
 }
 
 fn follow_ups_of(transfers: &[TransferDetails]) -> Vec<VisibleTransfer> {

@@ -329,6 +329,7 @@ impl Gateway {
         Ok(Payments {
             stored: events.clone(),
             texts,
+            unused_ids: Vec::new(),
         })
     }
 }

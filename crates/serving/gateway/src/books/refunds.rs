@@ -1,28 +1,21 @@
-//! Refunds and reversals. This module builds the transfers; the state machine enforces the cap.
+//! Refunds and reversals. This module submits them; the state machine enforces the cap.
 //!
 //! The caller must be able to read the refunded transfer, and to book the opposite transfer.
 
-use super::follow_up::{amounts_by_leg, as_lookup};
+use super::follow_up::as_lookup;
 use super::idempotency::KeyScope;
-use super::{FollowUp, HoldState, LegAmount, TransactionResult, TransferResults};
+use super::portions::Share;
+use super::refund_plan::{RefundHistory, RefundPlan};
+use super::{FollowUp, HoldState, Portion, TransactionResult, TransferResults, Write};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
-use controls::accounting_dates::{CLOSING_MARKER, DATE_MARKER, is_closing_entry};
+use controls::accounting_dates::is_closing_entry;
 use ledger::{
     Amount, CreateTransferResult, RECORDS_SINCE, TransactionOutcome, Transfer, TransferFlags, TransferId,
 };
-use node::SubmitError;
-use records::{DATED_REFUNDS_SINCE, Records, RefundRefusal, refund_of};
+use node::{SubmitError, TransferRecord};
+use records::{DATED_REFUNDS_SINCE, Records, RefundRefusal};
 use std::collections::HashSet;
-
-/// A refund whose amount may still depend on earlier refunds.
-#[derive(Clone, Copy)]
-struct PlannedRefund {
-    id: TransferId,
-    original: Transfer,
-    /// `None` for all that has not been refunded yet.
-    amount: Option<Amount>,
-}
 
 fn not_refundable() -> AuthError {
     SubmitError::RefundRefused(RefundRefusal::NotRefundable).into()
@@ -48,26 +41,32 @@ impl Gateway {
             }
             None => return Err(not_refundable()),
         };
-        let planned = PlannedRefund {
-            id: TransferId(refund.id),
-            original: self.settled_transfer(lookup, original).await?.unwrap_or(original),
+        let share = |Amount(amount)| Share {
+            positions: vec![0],
             amount,
         };
-        self.book_refunds(request, None, &[planned], refund).await
+        let plan = RefundPlan {
+            transaction: None,
+            originals: vec![self.settled_transfer(lookup, original).await?.unwrap_or(original)],
+            ids: vec![TransferId(refund.id)],
+            shares: amount.map(|it| vec![share(it)]),
+            stored_date: None,
+        };
+        self.book_refunds(request, plan, refund).await
     }
 
-    /// Atomically refunds the listed amounts of a transaction, or without a list all that remains of it. The refunds
-    /// form a transaction. For a held transaction, it refunds what was captured.
+    /// Atomically refunds a portion of a transaction. The refunds form a transaction. For a held transaction, it refunds
+    /// what was captured.
     #[boxed]
     pub async fn refund_transaction(
         &self,
         request: Request<'_>,
         original: u128,
-        listed: Option<&[LegAmount]>,
+        portion: &Portion,
         refund: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
         let legs = self.legs_to_follow_up(request, original).await?;
-        self.refund_legs(request, legs, listed, refund).await
+        self.refund_legs(request, legs, portion, refund).await
     }
 
     /// Reverses the whole linked chain of a transfer, as a transaction. A lone transfer is reversed by a transfer.
@@ -81,7 +80,7 @@ impl Gateway {
         let legs = self.whole_chain(as_lookup(request), member).await?;
         match legs.len() {
             1 => Box::pin(self.refund_transfer(request, member, None, reversal)).await,
-            _ => Box::pin(self.refund_legs(request, legs, None, reversal)).await,
+            _ => Box::pin(self.refund_legs(request, legs, &Portion::All, reversal)).await,
         }
     }
 
@@ -107,7 +106,7 @@ impl Gateway {
         &self,
         request: Request<'_>,
         legs: Vec<Transfer>,
-        listed: Option<&[LegAmount]>,
+        portion: &Portion,
         refund: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
         let (mut originals, mut seen) = (Vec::new(), HashSet::new());
@@ -120,44 +119,29 @@ impl Gateway {
                 originals.push(settled);
             }
         }
-        let amounts = match listed {
-            Some(listed) => amounts_by_leg(&originals, listed)?,
-            None => vec![None; originals.len()],
-        };
-        let mut planned: Vec<PlannedRefund> = Vec::new();
-        // Undo the last transfer first, because it may have spent what an earlier one brought in.
-        for (original, amount) in originals.into_iter().zip(amounts).rev() {
-            let is_included = match amount {
-                Some(amount) => amount.0 > 0,
-                None => listed.is_none() && records::is_refundable(&original),
-            };
-            if is_included {
-                let id = TransferId(self.leg_id(refund.id, planned.len() as u32));
-                planned.push(PlannedRefund { id, original, amount });
-            }
-        }
-        if planned.is_empty() {
+        let shares = portion.shares(&originals)?;
+        if !originals.iter().any(records::is_refundable) {
             return Err(not_refundable());
         }
-        self.book_refunds(request, Some(refund.id), &planned, refund)
-            .await
+        let indexes = (0..).take(originals.len());
+        let plan = RefundPlan {
+            transaction: Some(refund.id),
+            ids: Vec::from_iter(indexes.map(|index| TransferId(self.leg_id(refund.id, index)))),
+            originals,
+            shares,
+            stored_date: None,
+        };
+        self.book_refunds(request, plan, refund).await
     }
 
     async fn book_refunds(
         &self,
         request: Request<'_>,
-        transaction: Option<u128>,
-        refunds: &[PlannedRefund],
+        mut plan: RefundPlan,
         follow_up: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
         self.require_rules(RECORDS_SINCE)?;
-        let mut key = follow_up.key(request, KeyScope::Refund);
-        let is_reversal = refunds.iter().all(|refund| refund.amount.is_none());
-        if let Some(key) = &mut key {
-            key.ignores_amounts = is_reversal;
-        }
-        let mut stored_date = None;
-        if follow_up.accounting_date.is_none() && refunds.iter().any(|it| is_closing_entry(&it.original)) {
+        if follow_up.accounting_date.is_none() && plan.originals.iter().any(is_closing_entry) {
             return Err(AuthError::invalid_field(
                 "/accounting_date",
                 "is needed, because only a dated reversal can undo a closing entry",
@@ -165,51 +149,86 @@ impl Gateway {
         }
         if let Some(date) = follow_up.accounting_date {
             self.require_rules(DATED_REFUNDS_SINCE)?;
-            Box::pin(self.require_not_before(request, date, &refunds[0].original, refunds[0].id)).await?;
-            stored_date = Some(Box::pin(self.stored_date(request, date, refunds[0].id)).await?);
+            let last_posted = plan.originals.iter().rfind(|it| records::is_refundable(it));
+            let original = last_posted.unwrap_or(&plan.originals[0]);
+            Box::pin(self.require_not_before(request, date, original, plan.ids[0])).await?;
+            plan.stored_date = Some(Box::pin(self.stored_date(request, date, plan.ids[0])).await?);
         }
-        let originals: Vec<_> = refunds.iter().map(|refund| refund.original.id).collect();
-        let read_records = || self.await_read(request.deadline, self.node.refund_records(originals.clone()));
+        let mut key = follow_up.key(request, KeyScope::Refund);
+        if let Some(key) = key.as_mut().filter(|_| plan.depends_on_history()) {
+            let requested = self.build_transaction(plan.transaction, plan.as_requested(), &follow_up.text)?;
+            key.marked_request = Some(Box::new(Write::Transfers(requested)));
+        }
         loop {
-            let transfers = refund_transfers(&*read_records().await?, refunds, stored_date);
-            let events = self.build_transaction(transaction, transfers.clone(), &follow_up.text)?;
-            let result = Box::pin(self.create_chain(request, events, key.as_ref(), true)).await;
-            let records = read_records().await.map_err(|_| AuthError::ResponseLost)?;
+            let history = self.refund_history(request, &plan).await?;
+            let transfers = plan.transfers(&history);
+            let mut events = self.build_transaction(plan.transaction, transfers.clone(), &follow_up.text)?;
+            if matches!(history.own[0], TransferRecord::Unused) {
+                let spare = plan.ids.iter().zip(&history.own).skip(transfers.len());
+                let spare = spare.filter(|(_, it)| matches!(it, TransferRecord::Unused));
+                events.unused_ids.extend(spare.map(|(id, _)| *id));
+                events
+                    .unused_ids
+                    .extend(self.id_of_other_route(request, &plan).await?);
+            }
+            let result = match Box::pin(self.create_chain(request, events, key.as_ref(), true)).await {
+                Err(AuthError::Submit(SubmitError::PreconditionFailed)) => continue,
+                result => result,
+            };
+            let history = self.refund_history(request, &plan).await;
+            let history = history.map_err(|_| AuthError::ResponseLost)?;
             // Another refund, or another attempt at this one, was booked after the remainder was read.
-            let is_outdated = is_reversal && refund_transfers(&records, refunds, stored_date) != transfers;
+            let is_outdated = plan.depends_on_history() && plan.transfers(&history) != transfers;
             let result = match result {
                 Err(AuthError::Submit(SubmitError::RefundRefused(_))) if is_outdated => continue,
                 result => result?,
             };
-            let outcome = refund_outcome(&records, &transfers, &result.results);
+            let outcome = refund_outcome(&history.records, &transfers, &result.results);
             if is_outdated && matches!(outcome, TransactionOutcome::Refused { .. }) {
                 continue;
             }
             return Ok(TransactionResult { outcome, ..result });
         }
     }
-}
 
-/// Builds a linked chain. A repeated reversal gets the amounts of its first attempt.
-fn refund_transfers(records: &Records, refunds: &[PlannedRefund], stored_date: Option<u32>) -> Vec<Transfer> {
-    let transfers = refunds.iter().enumerate().map(|(index, refund)| {
-        let PlannedRefund { id, original, amount } = *refund;
-        let own_amount = records.refund_amount(original.id, id).unwrap_or_default();
-        let remainder = Amount(original.amount.0 - records.refunded(original.id).0 + own_amount.0);
-        let mut transfer = refund_of(&original, id, amount.unwrap_or(remainder));
-        if let Some(last_second) = stored_date {
-            transfer.user_data_32 = last_second;
-            transfer.user_data_64 = match original.user_data_64 {
-                CLOSING_MARKER => CLOSING_MARKER,
-                _ => DATE_MARKER,
-            };
+    async fn refund_history(
+        &self,
+        request: Request<'_>,
+        plan: &RefundPlan,
+    ) -> Result<RefundHistory, AuthError> {
+        let own = self.transfer_records(request.deadline, &plan.ids).await?;
+        let read = self
+            .node
+            .refund_records(plan.originals.iter().map(|it| it.id).collect());
+        let records = self.await_read(request.deadline, read).await?;
+        Ok(RefundHistory { records, own })
+    }
+
+    /// A refund of a transfer and one of a transaction give the same id to different transfers. Returns the first id that
+    /// the other kind would use, if that is still unused.
+    ///
+    /// # Errors
+    /// [`AuthError::RefundIdUsed`] if a refund has used it.
+    async fn id_of_other_route(
+        &self,
+        request: Request<'_>,
+        plan: &RefundPlan,
+    ) -> Result<Option<TransferId>, AuthError> {
+        let id = TransferId(plan.transaction.unwrap_or_else(|| self.leg_id(plan.ids[0].0, 0)));
+        match self.transfer_records(request.deadline, &[id]).await?.pop() {
+            Some(TransferRecord::Unused) => Ok(Some(id)),
+            Some(TransferRecord::Applied(other, _)) => {
+                let read = self
+                    .node
+                    .refund_records(vec![id, TransferId(other.user_data_128)]);
+                match self.await_read(request.deadline, read).await?.original_of(&other) {
+                    Some(_) => Err(AuthError::RefundIdUsed),
+                    None => Ok(None),
+                }
+            }
+            _ => Ok(None),
         }
-        transfer
-            .flags
-            .set(TransferFlags::LINKED, index + 1 < refunds.len());
-        transfer
-    });
-    transfers.collect()
+    }
 }
 
 /// The ledger does not know which transfers are refunds, so a repeat must also be in the records.

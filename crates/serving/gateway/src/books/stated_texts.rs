@@ -15,6 +15,9 @@ pub struct Payments {
     pub(crate) stored: Events<Transfer>,
     /// The metadata in `stored`, by ascending index.
     pub(crate) texts: Vec<StatedText>,
+    /// The transfers were built on the premise that these ids are unused. If anything is outdated, the write therefore fails
+    /// with [`node::SubmitError::PreconditionFailed`], so that its caller can build it again.
+    pub(crate) unused_ids: Vec<TransferId>,
 }
 
 /// The metadata of one transfer of a request.

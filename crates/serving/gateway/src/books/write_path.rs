@@ -136,6 +136,7 @@ impl<'a> Admission<'a> {
             .authorize_write(request.deadline, &permissions, &self.write)
             .await?;
         self.preconditions = decision.preconditions;
+        (self.preconditions.unused_transfers).extend(self.write.unused_ids());
         let transfers = self.write.transfers();
         if !decision.denied.is_empty()
             && action.name == CREATE_TRANSFERS.name
@@ -275,7 +276,9 @@ impl<'a> Admission<'a> {
                     .await?;
             }
             match reply {
-                Err(AuthError::Submit(SubmitError::PreconditionFailed)) if may_repeat => return Ok(None),
+                Err(error @ AuthError::Submit(SubmitError::PreconditionFailed)) if may_repeat => {
+                    return self.write.unused_ids().is_empty().then_some(None).ok_or(error);
+                }
                 Err(error) if may_wait => return Err(without_reason(error)),
                 reply => Progress::Done(reply?),
             }

@@ -94,6 +94,13 @@ impl Write {
         }
     }
 
+    pub(super) fn unused_ids(&self) -> &[TransferId] {
+        match self {
+            Self::Transfers(payments) => &payments.unused_ids,
+            _ => &[],
+        }
+    }
+
     pub(super) fn accounts(&self) -> &[Account] {
         match self {
             Self::Accounts(events) => &events.events,
@@ -282,12 +289,13 @@ impl Gateway {
         kind: RequestKind,
         options_with: impl Fn(Option<IdempotencyMarkers>) -> WriteOptions,
     ) -> Result<(Reply, Option<Box<ResultRestriction>>), AuthError> {
-        let markers = match write.has_metadata() && key.file_markers.is_none() {
-            true => key.markers(kind, &self.canonical_request(&write)?),
-            false => key.markers(kind, &write),
+        let marked = key.marked_request.as_deref().unwrap_or(&write);
+        let markers = match marked.has_metadata() && key.file_markers.is_none() {
+            true => key.markers(kind, &self.canonical_request(marked)?),
+            false => key.markers(kind, marked),
         };
         let is_retry =
-            || self.has_markers_in_another_form(request.deadline, &write, |write| key.markers(kind, write));
+            || self.has_markers_in_another_form(request.deadline, marked, |write| key.markers(kind, write));
         let result = match self
             .execute_write(request, write.clone(), options_with(Some(markers)))
             .await

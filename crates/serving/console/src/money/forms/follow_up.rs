@@ -187,7 +187,7 @@ fn refund(draft: &mut Draft, original: &StoredTransfer, amount: Option<u128>) ->
     } else {
         Check::Transfer(Box::new(new_transfer(&opposite, original.code)))
     };
-    let id = Id(draft.id());
+    let id = Some(Id(draft.id()));
     let metadata = opposite.metadata.map(|json| Metadata(json.to_string()));
     let request = match amount.map(MinorUnits) {
         Some(amount) => Change::Refund(original.id.0, CreateRefund { id, amount, metadata }),

@@ -94,7 +94,7 @@ pub(super) fn reversal_plan(
         draft.preview_again_if_changed(amounts.join(" "));
     }
     let reversal = CreateReversal {
-        id: Id(draft.id()),
+        id: Some(Id(draft.id())),
         whole_transaction: None,
         accounting_date: draft.params.given("accounting_date").map(str::to_owned),
         metadata: metadata.as_ref().map(|json| Metadata(json.to_string())),
@@ -184,7 +184,9 @@ impl MoneyForm for Capture {
 
     async fn plan(draft: &mut Draft, held: &WholeTransaction) -> Option<Plan> {
         let body = CaptureTransaction {
-            id: Id(draft.id()),
+            id: Some(Id(draft.id())),
+            amount: None,
+            accounts: None,
             transfers: None,
             metadata: None,
         };
@@ -211,7 +213,7 @@ impl MoneyForm for Void {
 
     async fn plan(draft: &mut Draft, held: &WholeTransaction) -> Option<Plan> {
         let body = VoidTransaction {
-            id: Id(draft.id()),
+            id: Some(Id(draft.id())),
             metadata: None,
         };
         let request = Change::VoidTransaction(held.transaction.id.0, body);

@@ -75,9 +75,16 @@ final class Call {
     }
   }
 
+  /** Such a refusal leaves the id free, and its cause can pass before a delayed attempt arrives. */
+  private static boolean isProvisional(String result) {
+    return result.equals("transfer_not_refundable") || result.startsWith("overflows_");
+  }
+
   private static ShanraqException outcome(Failure failure, boolean inDoubt, List<BigInteger> ids) {
     var problem = failure.retryable || failure.mayHaveApplied ? null : failure.problem;
-    if (problem != null && problem.result() != null) {
+    if (problem != null
+        && problem.result() != null
+        && !(inDoubt && isProvisional(problem.result()))) {
       boolean newIdRequired = Boolean.TRUE.equals(problem.newIdRequired());
       return new RefusedException(problem.result(), null, problem.refusedBy(), newIdRequired, ids);
     }

@@ -251,7 +251,7 @@ public final class Client {
     return followUp("/v1/transfers/%s/reversal", transferId, reversal);
   }
 
-  /** Posts a held transaction in full, or else the amounts that are listed for all its legs. */
+  /** Posts a held transaction in full, or else one amount, or one for each account or leg. */
   public Booking captureTransaction(BigInteger transactionId, CaptureTransaction capture) {
     return followUp("/v1/transactions/%s/capture", transactionId, capture);
   }
@@ -261,7 +261,7 @@ public final class Client {
     return followUp("/v1/transactions/%s/void", transactionId, release);
   }
 
-  /** Atomically refunds the listed legs, or else all that remains. */
+  /** Atomically refunds one amount, or the listed accounts or legs, or else all that remains. */
   public Booking refundTransaction(BigInteger transactionId, RefundTransaction refund) {
     return followUp("/v1/transactions/%s/refunds", transactionId, refund);
   }
@@ -492,10 +492,7 @@ public final class Client {
     var path = route.formatted(checked(original));
     var deadline = deadline();
     var body = Json.tree(model);
-    if (!body.has("id")) {
-      if (idempotencyKey != null) {
-        throw new IllegalArgumentException("this call needs an id, even with an idempotency key");
-      }
+    if (!body.has("id") && idempotencyKey == null) {
       body.put("id", ids.beside(original, deadline).toString());
     }
     var request = Request.post(path, body, Booking.class, it -> it.id() != null);

@@ -40,7 +40,7 @@ public final class RefusedException extends NotDoneException {
   }
 
   private static String message(String reason) {
-    var advice = "; something different is already booked under this id, so look it up";
+    var advice = "; a different request has used this id or key, so look up what it did";
     return "the ledger refused the request: " + (isConflict(reason) ? reason + advice : reason);
   }
 

@@ -15,6 +15,7 @@ import java.util.concurrent.CancellationException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Flow;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -24,6 +25,10 @@ import java.util.stream.Stream;
 
 /** Makes single HTTP attempts, and moves to the next address after a retryable failure. */
 final class Transport {
+  /** Each request in flight needs a connection of its own, so further calls wait for a turn. */
+  private static final int REQUESTS_MAX = 64;
+
+  private final Semaphore turns = new Semaphore(REQUESTS_MAX, true);
   private final List<String> baseUrls;
   private final Supplier<String> token;
   private final Duration attemptTimeout;
@@ -45,7 +50,28 @@ final class Transport {
   }
 
   <T> T send(Request<T> request, Deadline deadline) throws Failure {
-    return send(request, readToken(), deadline);
+    var bearer = readToken();
+    // A long poll would keep its turn for too long.
+    if (!request.longPoll().isZero()) {
+      return send(request, bearer, deadline);
+    }
+    awaitTurn(deadline);
+    try {
+      return send(request, bearer, deadline);
+    } finally {
+      turns.release();
+    }
+  }
+
+  private void awaitTurn(Deadline deadline) throws Failure {
+    try {
+      if (!turns.tryAcquire(deadline.remaining().toMillis(), TimeUnit.MILLISECONDS)) {
+        throw new Failure("too many concurrent calls were ahead of this one", false, null);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new Failure("the thread was interrupted", false, e);
+    }
   }
 
   /** Sends with a result of {@link #readToken}, which may come from another thread. */

@@ -50,11 +50,12 @@ def a_held_transaction_is_captured_refunded_and_reversed_once(s: Scenario) -> No
 @case(WITH_WEBHOOKS)
 def a_key_and_one_amount_suffice_to_capture_and_refund_an_order(s: Scenario) -> None:
     order = Order(s)
-    for verb, portion in [
+    steps: list[tuple[str, Json]] = [
         ("capture", {"amount": "50"}),
         ("refund", {"amount": "20"}),
         ("refund", {"accounts": [{"account_id": order.seller, "amount": "7"}]}),
-    ]:
+    ]
+    for verb, portion in steps:
         fields = {"transaction_id": order.id, "idempotency_key": new_id(), **portion}
         first = after_a_lost_response(s, f"{verb}_transaction", **fields)
         expect(first, "done")

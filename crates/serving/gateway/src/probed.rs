@@ -70,6 +70,7 @@ mod tests {
             }];
             has_only_probe_ids(&Write::Transfers(crate::Payments {
                 texts: Vec::new(),
+                unused_ids: Vec::new(),
                 stored: Events {
                     events,
                     metadata: Vec::new(),

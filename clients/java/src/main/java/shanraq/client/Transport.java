@@ -63,17 +63,6 @@ final class Transport {
     }
   }
 
-  private void awaitTurn(Deadline deadline) throws Failure {
-    try {
-      if (!turns.tryAcquire(deadline.remaining().toMillis(), TimeUnit.MILLISECONDS)) {
-        throw new Failure("too many concurrent calls were ahead of this one", false, null);
-      }
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-      throw new Failure("the thread was interrupted", false, e);
-    }
-  }
-
   /** Sends with a result of {@link #readToken}, which may come from another thread. */
   <T> T send(Request<T> request, String bearer, Deadline deadline) throws Failure {
     int address = current.get();
@@ -94,6 +83,17 @@ final class Transport {
         current.compareAndSet(address, (address + 1) % baseUrls.size());
       }
       throw failure;
+    }
+  }
+
+  private void awaitTurn(Deadline deadline) throws Failure {
+    try {
+      if (!turns.tryAcquire(deadline.remaining().toMillis(), TimeUnit.MILLISECONDS)) {
+        throw new Failure("too many concurrent calls were ahead of this one", false, null);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new Failure("the thread was interrupted", false, e);
     }
   }
 

@@ -59,4 +59,11 @@ impl Balances {
         // The ledger keeps the sum of a side's posted and pending totals within 128 bits.
         SignedAmount::difference(plus.0, minus.0.saturating_add(held.0))
     }
+
+    /// What an account on the credit side can still pay with this overdraft limit. It is negative above the limit.
+    #[must_use]
+    pub fn available_with_overdraft(&self, limit: crate::Amount) -> SignedAmount {
+        let debits = self.debits_posted.0.saturating_add(self.debits_pending.0);
+        SignedAmount::difference(self.credits_posted.0.saturating_add(limit.0), debits)
+    }
 }

@@ -2,9 +2,9 @@
 //!
 //! The layout is `[marker (8) · transaction id (16)] · [marker (8) · reference hash (4)] · [ciphertext]`, with
 //! little-endian numbers. A ciphertext starts with a key id and a nonce, which do not form a marker. A [`PartyChange`]
-//! precedes all of this.
+//! or a [`Renewal`] precedes all of this.
 
-use crate::{AccountId, Amount, EncryptedMetadata, EventMetadata, LedgerId, Transfer};
+use crate::{AccountId, Amount, EncryptedMetadata, EventMetadata, LedgerId, Transfer, TransferId};
 
 /// The rules version from which transfers may have these headers.
 pub const HEADERS_SINCE: u32 = 9;
@@ -13,6 +13,8 @@ const TRANSACTION_MARKER: &[u8] = b"\xff\xff\xff\xfftxid";
 const REFERENCE_MARKER: &[u8] = b"\xff\xff\xff\xffrefh";
 const PARTY_CHANGE_MARKER: &[u8] = b"\xff\xff\xff\xffprty";
 const PARTY_CHANGE_BYTES: usize = 52;
+const RENEWAL_MARKER: &[u8] = b"\xff\xff\xff\xffrnew";
+const RENEWAL_BYTES: usize = 48;
 
 /// The verdict that a post or a refund names another party than its original, so that controls must treat it as a new
 /// payment. It states what the transfer moves, which a post may leave to its hold.
@@ -79,6 +81,50 @@ impl PartyChange {
     }
 }
 
+/// Marks a hold that continues the one which the previous transfer of its chain posts or voids. It keeps the rest of a
+/// partial capture, or increases or extends the hold. A renewal has no text of its own.
+///
+/// The layout is `marker (8) · original (16) · added (16) · total (16)`. Holds have it from [`crate::RENEWALS_SINCE`] on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Renewal {
+    /// The hold with which the payment began.
+    pub original: TransferId,
+    /// What it reserves beyond the rest of the previous hold.
+    pub added: Amount,
+    /// If it adds anything: the most that one of its two accounts pays or receives in the whole payment, captured or held.
+    pub total: Amount,
+}
+
+impl Renewal {
+    /// Splits stored bytes into the mark, if they have one, and the rest.
+    #[must_use]
+    pub fn split(stored: &[u8]) -> (Option<Self>, &[u8]) {
+        let (header, rest) = split_header::<RENEWAL_BYTES>(stored, RENEWAL_MARKER);
+        let renewal = header.map(|bytes| {
+            let (numbers, _) = bytes.as_chunks::<16>();
+            Self {
+                original: TransferId(u128::from_le_bytes(numbers[0])),
+                added: Amount(u128::from_le_bytes(numbers[1])),
+                total: Amount(u128::from_le_bytes(numbers[2])),
+            }
+        });
+        (renewal, rest)
+    }
+
+    /// The mark in a transfer's stored bytes, if there is one.
+    #[must_use]
+    pub fn of(stored: Option<&EncryptedMetadata>) -> Option<Self> {
+        Self::split(stored?).0
+    }
+
+    /// The stored form of the mark and an encoded [`Envelope`].
+    #[must_use]
+    pub fn prepend_to(self, envelope: &[u8]) -> EncryptedMetadata {
+        let numbers = [self.original.0, self.added.0, self.total.0].map(u128::to_le_bytes);
+        [RENEWAL_MARKER, numbers.as_flattened(), envelope].concat().into()
+    }
+}
+
 /// The parts of a transfer's [`EncryptedMetadata`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Envelope<'a> {
@@ -98,17 +144,18 @@ fn split_header<'a, const N: usize>(stored: &'a [u8], marker: &[u8]) -> (Option<
 }
 
 impl<'a> Envelope<'a> {
-    /// Splits stored bytes, and skips a [`PartyChange`]. Bytes without a header are all ciphertext.
+    /// Splits stored bytes, and skips a [`PartyChange`] or a [`Renewal`]. Bytes without a header are all ciphertext.
     #[must_use]
     pub fn parse(stored: &'a [u8]) -> Self {
-        let (party_change, rest) = PartyChange::split(stored);
+        let (_, rest) = PartyChange::split(stored);
+        let (_, rest) = Renewal::split(rest);
         let (transaction_id, rest) = split_header::<16>(rest, TRANSACTION_MARKER);
+        let may_lack_text = rest.len() < stored.len();
         let (reference_hash, rest) = split_header::<4>(rest, REFERENCE_MARKER);
         Self {
             transaction_id: transaction_id.map(u128::from_le_bytes),
             reference_hash: reference_hash.map(u32::from_le_bytes),
-            ciphertext: (transaction_id.is_none() && party_change.is_none() || !rest.is_empty())
-                .then_some(rest),
+            ciphertext: (!may_lack_text || !rest.is_empty()).then_some(rest),
         }
     }
 

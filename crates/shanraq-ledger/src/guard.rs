@@ -58,6 +58,16 @@ pub struct Candidate<'a> {
     pub now: TimestampNs,
 }
 
+/// The hold that a [`crate::envelope::Renewal`] continues. The previous transfer of its chain has just resolved that hold.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct RenewedHold {
+    /// The hold's id.
+    pub id: TransferId,
+    /// Whether the renewal reserves more than the previous transfer has released.
+    pub is_increased: bool,
+}
+
 /// Controls that the ledger consults. Like the ledger, an implementation must be deterministic.
 pub trait Guard {
     /// Imported events with an earlier timestamp are refused, because their period is closed.
@@ -68,6 +78,21 @@ pub trait Guard {
     /// # Errors
     /// The control that refuses the transfer. The guard must then be unchanged.
     fn admit(&mut self, candidate: Candidate<'_>) -> Result<(), Control>;
+
+    /// Like [`Guard::admit`], for a hold that continues another.
+    ///
+    /// # Errors
+    /// Same as [`Guard::admit`].
+    #[inline]
+    fn admit_renewal(&mut self, candidate: Candidate<'_>, _renewed: RenewedHold) -> Result<(), Control> {
+        self.admit(candidate)
+    }
+
+    /// By how much a new debit may take the debits of an account with `DEBITS_MUST_NOT_EXCEED_CREDITS` above its posted credits.
+    #[inline]
+    fn overdraft_limit(&self, _account: AccountId) -> Amount {
+        Amount(0)
+    }
 
     /// What a new debit must leave of an account's posted credits, beyond its posted and pending debits. A debit that leaves
     /// less is refused by [`Control::Compliance`]. 0 refuses nothing.
@@ -120,5 +145,27 @@ impl Guard for NoGuard {
     fn commit(&mut self) {}
 
     #[inline]
+    fn roll_back(&mut self) {}
+}
+
+/// The guard that admits everything, and takes each account's [`Guard::overdraft_limit`] from a function.
+#[derive(Clone, Copy, Debug)]
+pub struct OverdraftsOnly<F>(pub F);
+
+impl<F: Fn(AccountId) -> Amount> Guard for OverdraftsOnly<F> {
+    fn closed_before(&self) -> TimestampNs {
+        TimestampNs(0)
+    }
+
+    fn admit(&mut self, _: Candidate<'_>) -> Result<(), Control> {
+        Ok(())
+    }
+
+    fn overdraft_limit(&self, account: AccountId) -> Amount {
+        self.0(account)
+    }
+
+    fn commit(&mut self) {}
+
     fn roll_back(&mut self) {}
 }

@@ -1,7 +1,9 @@
 //! Checks the invariants of a complete ledger state, for verification. The check never modifies or repairs
 //! the state.
 
-use crate::{Account, AccountFlags, AccountId, AccountNumber, Ledger, LedgerId, TransferFlags, TransferId};
+use crate::{
+    Account, AccountFlags, AccountId, AccountNumber, Amount, Ledger, LedgerId, TransferFlags, TransferId,
+};
 use std::collections::{BTreeMap, HashSet};
 
 /// A broken ledger invariant.
@@ -57,9 +59,15 @@ impl Ledger {
     /// Checks every account and open pending transfer in linear time, and returns all violations found.
     #[must_use]
     pub fn check_invariants(&self) -> Vec<Violation> {
+        self.check_invariants_with(|_| Amount(0))
+    }
+
+    /// Like [`Ledger::check_invariants`], given the highest overdraft limit that each account has ever had.
+    #[must_use]
+    pub fn check_invariants_with(&self, overdraft_of: impl Fn(AccountId) -> Amount) -> Vec<Violation> {
         let mut violations = Vec::new();
         self.check_totals(&mut violations);
-        self.check_accounts(&mut violations);
+        self.check_accounts(&overdraft_of, &mut violations);
         self.check_pendings(&mut violations);
         violations
     }
@@ -83,10 +91,10 @@ impl Ledger {
         }
     }
 
-    fn check_accounts(&self, violations: &mut Vec<Violation>) {
+    fn check_accounts(&self, overdraft_of: &dyn Fn(AccountId) -> Amount, violations: &mut Vec<Violation>) {
         let mut previous_timestamp = 0;
         for account in self.accounts.iter() {
-            if exceeds_limit(account) {
+            if exceeds_limit(account, overdraft_of(account.id)) {
                 violations.push(Violation::LimitExceeded(account.id));
             }
             if account.timestamp.0 <= previous_timestamp || account.timestamp > self.last_timestamp {
@@ -151,7 +159,7 @@ impl Ledger {
 }
 
 /// A limit caps one side's total, including pending amounts, at the posted balance of the other side.
-fn exceeds_limit(account: &Account) -> bool {
+fn exceeds_limit(account: &Account, overdraft: Amount) -> bool {
     let balances = &account.balances;
     let exceeds = |pending: u128, posted: u128, limit: u128| {
         pending.checked_add(posted).is_none_or(|total| total > limit)
@@ -159,7 +167,7 @@ fn exceeds_limit(account: &Account) -> bool {
     let debits_exceed = exceeds(
         balances.debits_pending.0,
         balances.debits_posted.0,
-        balances.credits_posted.0,
+        balances.credits_posted.0.saturating_add(overdraft.0),
     );
     let credits_exceed = exceeds(
         balances.credits_pending.0,

@@ -94,6 +94,12 @@ pub const RECOVERY_SINCE: u32 = 9;
 /// It does not change the ledger's own rules.
 pub const PARTIES_SINCE: u32 = 10;
 
+/// The rules version that adds overdraft limits, which act through a [`Guard`].
+pub const OVERDRAFTS_SINCE: u32 = 10;
+
+/// The rules version that lets a hold continue another; see [`envelope::Renewal`].
+pub const RENEWALS_SINCE: u32 = 10;
+
 /// The maximum number of events in one request.
 pub const EVENTS_PER_REQUEST_MAX: usize = 8_190;
 

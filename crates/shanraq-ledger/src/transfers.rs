@@ -2,11 +2,12 @@
 //! `docs/reference/ledger.md`.
 
 use crate::chain::{AccountGuesses, Chain, ChainCheck, EventContext, MetadataCursor, Rejection, refuse_if};
+use crate::envelope::Renewal;
 use crate::pending::{OpenPending, expiry_time};
 use crate::{
     Account, AccountFlags, AccountId, AccountNumber, Amount, Archive, ArchiveFault, Balances, Candidate,
-    Control, CreateTransferResult as Code, EncryptedMetadata, Events, Guard, Ledger, Outcome, Row, RowKind,
-    Stage, TimestampNs, Transfer, TransferFlags as Flags, TransferId, TransferReply,
+    Control, CreateTransferResult as Code, EncryptedMetadata, Events, Guard, Ledger, Outcome, RenewedHold,
+    Row, RowKind, Stage, TimestampNs, Transfer, TransferFlags as Flags, TransferId, TransferReply,
 };
 
 /// The number of events whose memory is prefetched together.
@@ -230,10 +231,21 @@ impl Ledger {
         );
         let amount = effective_amount(event, &from.balances, &to.balances);
         check_overflows(event, amount, timestamp, &from.balances, &to.balances)?;
-        check_limits(amount, from, to)?;
-        if from
-            .balances
-            .would_touch(guard.frozen_amount(event.debit_account_id), Amount(amount))
+        let renewed = match event.flags.contains(Flags::PENDING) {
+            true => self.renewed_hold(amount, encrypted_metadata, outcome),
+            false => None,
+        };
+        // What was reserved already stays reserved, whatever has happened to the account's limit since.
+        let is_new_debit = renewed.is_none_or(|it| it.is_increased);
+        refuse_if!(
+            is_new_debit && exceeds_credits(guard, event, amount, from),
+            Code::ExceedsCredits
+        );
+        refuse_if!(exceeds_debits(amount, to), Code::ExceedsDebits);
+        if is_new_debit
+            && from
+                .balances
+                .would_touch(guard.frozen_amount(event.debit_account_id), Amount(amount))
         {
             return Ok(Decision::Refused(crate::Control::Compliance));
         }
@@ -253,11 +265,36 @@ impl Ledger {
             credit,
             now: context.now,
         };
-        if let Err(control) = guard.admit(candidate) {
+        let admitted = match renewed {
+            Some(renewed) => guard.admit_renewal(candidate, renewed),
+            None => guard.admit(candidate),
+        };
+        if let Err(control) = admitted {
             return Ok(Decision::Refused(control));
         }
         self.apply_validated(transfer, debit, credit, encrypted_metadata, outcome);
         Ok(Decision::Created)
+    }
+
+    /// The hold that a new hold of this amount continues, if it is a renewal and directly follows that hold's resolution.
+    #[inline(never)]
+    fn renewed_hold(
+        &self,
+        amount: u128,
+        encrypted_metadata: Option<&EncryptedMetadata>,
+        outcome: &Outcome,
+    ) -> Option<RenewedHold> {
+        Renewal::of(encrypted_metadata).filter(|_| self.rules_version >= crate::RENEWALS_SINCE)?;
+        let resolution = &outcome.rows.last()?.transfer;
+        let hold = &self.undo_log.last_resolved()?.transfer;
+        let posted = match resolution.flags.contains(Flags::POST_PENDING_TRANSFER) {
+            true => resolution.amount.0,
+            false => 0,
+        };
+        (resolution.pending_id == hold.id).then(|| RenewedHold {
+            id: hold.id,
+            is_increased: amount > hold.amount.0 - posted,
+        })
     }
 
     fn check_import(
@@ -487,16 +524,26 @@ fn check_overflows(
     Ok(())
 }
 
-/// Check 16: the accounts' balance limits. Check 15 has already ruled out overflow in these sums.
+/// Check 16, for the debit account. Check 15 has already ruled out overflow in this sum.
 #[inline]
-fn check_limits(amount: u128, from: &Account, to: &Account) -> Result<(), Code> {
-    if from.flags.contains(AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS) {
-        let debits = from.balances.debits_pending.0 + from.balances.debits_posted.0 + amount;
-        refuse_if!(debits > from.balances.credits_posted.0, Code::ExceedsCredits);
+fn exceeds_credits(guard: &impl Guard, event: &Transfer, amount: u128, from: &Account) -> bool {
+    if !from.flags.contains(AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS) {
+        return false;
     }
-    if to.flags.contains(AccountFlags::CREDITS_MUST_NOT_EXCEED_DEBITS) {
-        let credits = to.balances.credits_pending.0 + to.balances.credits_posted.0 + amount;
-        refuse_if!(credits > to.balances.debits_posted.0, Code::ExceedsDebits);
-    }
-    Ok(())
+    let debits = from.balances.debits_pending.0 + from.balances.debits_posted.0 + amount;
+    let overdraft = debits.saturating_sub(from.balances.credits_posted.0);
+    // An amount of 0 passes, so that an overdrawn account can still be swept and closed.
+    overdraft > 0
+        && amount > 0
+        && (event
+            .flags
+            .intersects(Flags::BALANCING_DEBIT.union(Flags::BALANCING_CREDIT))
+            || overdraft > guard.overdraft_limit(from.id).0)
+}
+
+/// Check 16, for the credit account.
+#[inline]
+fn exceeds_debits(amount: u128, to: &Account) -> bool {
+    to.flags.contains(AccountFlags::CREDITS_MUST_NOT_EXCEED_DEBITS)
+        && to.balances.credits_pending.0 + to.balances.credits_posted.0 + amount > to.balances.debits_posted.0
 }

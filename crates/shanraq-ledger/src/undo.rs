@@ -62,6 +62,14 @@ impl UndoLog {
         }
     }
 
+    /// The pending transfer that the current chain has resolved last.
+    pub(crate) fn last_resolved(&self) -> Option<&OpenPending> {
+        self.changes.iter().rev().find_map(|change| match change {
+            UndoEntry::PendingResolved(pending) => Some(pending),
+            _ => None,
+        })
+    }
+
     pub(crate) fn record_pending_resolved(&mut self, pending: OpenPending) {
         if self.savepoint.is_some() {
             self.changes.push(UndoEntry::PendingResolved(pending));

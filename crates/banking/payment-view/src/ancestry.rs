@@ -3,7 +3,7 @@
 use boxed_async::boxed;
 use futures::future::try_join_all;
 use ledger::envelope::HEADERS_SINCE;
-use ledger::{EVENTS_PER_REQUEST_MAX, RowKind, RowNumber, Transfer, TransferId};
+use ledger::{EVENTS_PER_REQUEST_MAX, RowKind, RowNumber, Transfer, TransferFlags, TransferId};
 use node::{Node, ReadError, Relations, ShardId, TransferView};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
@@ -78,6 +78,8 @@ pub(crate) enum Pairing {
 pub struct Ancestry {
     relations: HashMap<TransferId, Relations>,
     ancestors: HashMap<TransferId, TransferView>,
+    /// The hold with which the payment of each renewal began.
+    original_holds: HashMap<TransferId, TransferId>,
     unreached: HashSet<TransferId>,
     pairings: HashMap<TransferId, Pairing>,
 }
@@ -118,6 +120,7 @@ impl Ancestry {
         for part in try_join_all(reads.collect::<Vec<_>>()).await? {
             all.relations.extend(part.relations);
             all.ancestors.extend(part.ancestors);
+            all.original_holds.extend(part.original_holds);
             all.unreached.extend(part.unreached);
         }
         Ok(all)
@@ -145,7 +148,7 @@ impl Ancestry {
                 .filter(|it| !it.is_expiry)
                 .map(|it| (it.number, it.transfer))
                 .collect();
-            let (relations, is_complete) = read_or_fall_back(
+            let (mut relations, is_complete) = read_or_fall_back(
                 node.rules_version(),
                 || node.relations(applied.clone()),
                 refund_relations(node, &applied),
@@ -153,6 +156,28 @@ impl Ancestry {
             .await?;
             if !is_complete {
                 ancestry.unreached.extend(members.iter().map(Member::known_id));
+            }
+            // A renewal directly follows the resolution of the previous hold, but inherits nothing from that chain.
+            let may_renew = |it: &&Member| {
+                it.is_in_transaction && !it.is_expiry && it.transfer.flags.contains(TransferFlags::PENDING)
+            };
+            let holds: HashSet<TransferId> = members
+                .iter()
+                .filter(may_renew)
+                .map(|it| it.transfer.id)
+                .collect();
+            let later_holds = relations
+                .iter()
+                .filter(|it| it.first_leg.is_some() && holds.contains(&it.id));
+            for ids in Vec::from_iter(later_holds.map(|it| it.id)).chunks(EVENTS_PER_REQUEST_MAX) {
+                ancestry
+                    .original_holds
+                    .extend(node.original_holds(ids.to_vec()).await?);
+            }
+            for relation in &mut relations {
+                relation
+                    .first_leg
+                    .take_if(|_| ancestry.original_holds.contains_key(&relation.id));
             }
             ancestry.relations.extend(relations.iter().map(|it| (it.id, *it)));
             let parents: Vec<TransferId> = members
@@ -261,10 +286,18 @@ impl Ancestry {
         self.relations_of(member)?.refund_of
     }
 
+    pub(crate) fn renewal_of(&self, member: &Member) -> Option<TransferId> {
+        self.original_holds
+            .get(&member.transfer.id)
+            .copied()
+            .filter(|_| !member.is_expiry)
+    }
+
     fn parent_of(&self, member: &Member) -> Option<TransferId> {
         Some(member.transfer.pending_id)
             .filter(|id| id.0 != 0)
             .or(self.refund_of(member))
+            .or(self.renewal_of(member))
     }
 
     /// The transfers from which a member inherits, nearest first. A leg with text of its own is a payment of its own, and inherits

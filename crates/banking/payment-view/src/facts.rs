@@ -11,6 +11,8 @@ use serde_json::{Map, Value};
 #[derive(Clone, Debug, Default)]
 pub struct PaymentFacts {
     pub refund_of: Option<TransferId>,
+    /// For a hold that continues another: the hold with which its payment began.
+    pub renewal_of: Option<TransferId>,
     /// The reference of the nearest source that has one.
     pub inherited_reference: Option<String>,
     /// The members of the sources' metadata that the transfer does not state itself. For a refund, debtor and creditor are swapped.
@@ -64,6 +66,7 @@ impl Ancestry {
         };
         PaymentFacts {
             refund_of: self.refund_of(&member),
+            renewal_of: self.renewal_of(&member),
             inherited_reference: sources.iter().find_map(|it| it.view.reference.clone()),
             inherited_metadata,
             description: ["remittance", "description"]

@@ -43,6 +43,8 @@ pub(crate) type Rejection = (Reason, String);
 pub(crate) struct AccountCache {
     /// Accounts as read or created, adjusted for the payments sent since.
     accounts: HashMap<AccountId, Account>,
+    /// The overdraft limits of those accounts that may need theirs.
+    overdrafts: HashMap<AccountId, Amount>,
     /// Accounts that cannot be used, with the reason.
     unusable: HashMap<AccountId, String>,
     /// Per account code: whether payments open accounts, if the mapping does not specify it.
@@ -115,6 +117,29 @@ impl AccountCache {
         }
         self.refuse_claimed(ledger, &mut missing)?;
         self.create_accounts(ledger, &missing)
+    }
+
+    /// Reads the overdraft limits of the accounts whose own funds do not cover their debits.
+    pub(crate) fn load_overdrafts(
+        &mut self,
+        ledger: &mut dyn LedgerPort,
+        debits: impl Iterator<Item = (AccountId, Amount)>,
+    ) -> Result<(), PaymentsError> {
+        let mut totals = HashMap::<AccountId, u128>::new();
+        for (id, Amount(amount)) in debits {
+            let total = totals.entry(id).or_default();
+            *total = total.saturating_add(amount);
+        }
+        totals.retain(|id, total| {
+            self.accounts
+                .get(id)
+                .is_some_and(|it| lacks_funds(it, *total, Amount(0)))
+        });
+        self.overdrafts.clear();
+        for ids in Vec::from_iter(totals.into_keys()).chunks(EVENTS_PER_REQUEST_MAX) {
+            self.overdrafts.extend(ledger.overdraft_limits(ids)?);
+        }
+        Ok(())
     }
 
     fn refuse(&mut self, account: &NewAccount, reason: &str) {
@@ -242,15 +267,11 @@ impl AccountCache {
         amount: Amount,
     ) -> Result<(), Rejection> {
         let [payer, payee] = self.usable_pair(debit, credit)?;
-        let total_debits = payer
-            .balances
-            .debits_posted
-            .0
-            .saturating_add(payer.balances.debits_pending.0)
-            .saturating_add(amount.0);
-        if payer.flags.contains(AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS)
-            && total_debits > payer.balances.credits_posted.0
-        {
+        if lacks_funds(
+            &payer,
+            amount.0,
+            self.overdrafts.get(&payer.id).copied().unwrap_or_default(),
+        ) {
             let text = "the debtor's account has insufficient funds".to_owned();
             return Err((Reason::InsufficientFunds, text));
         }
@@ -299,6 +320,17 @@ impl AccountCache {
         }
         Ok(*found)
     }
+}
+
+fn lacks_funds(payer: &Account, amount: u128, overdraft: Amount) -> bool {
+    let balances = &payer.balances;
+    let debits = balances
+        .debits_posted
+        .0
+        .saturating_add(balances.debits_pending.0)
+        .saturating_add(amount);
+    payer.flags.contains(AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS)
+        && debits > balances.credits_posted.0.saturating_add(overdraft.0)
 }
 
 /// Returns how an existing account differs from the one that the mapping would create, ignoring whether it is

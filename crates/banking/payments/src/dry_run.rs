@@ -175,6 +175,10 @@ impl LedgerPort for DryRun<'_> {
         Ok(found)
     }
 
+    fn overdraft_limits(&mut self, ids: &[AccountId]) -> Result<Vec<(AccountId, ledger::Amount)>, PortError> {
+        self.ledger.overdraft_limits(ids)
+    }
+
     fn number_states(&mut self, numbers: &[AccountNumber]) -> Result<Vec<NumberState>, PortError> {
         self.ledger.number_states(numbers)
     }

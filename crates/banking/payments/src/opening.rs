@@ -307,6 +307,12 @@ fn book_openings(
         .iter()
         .flat_map(|plan| [&plan.account, &plan.equity_account]);
     accounts.load_and_open(port, used_accounts, AccountOpener::Bank)?;
+    accounts.load_overdrafts(
+        port,
+        planned
+            .iter()
+            .map(|plan| (plan.debit().id(), plan.new_transfer.transfer.amount)),
+    )?;
     // Existing transfers are not resent: the journal would permanently store even a request that changes
     // nothing.
     let stored = look_up_transfers(port, planned.iter().map(|plan| plan.new_transfer.transfer.id))?;

@@ -189,6 +189,17 @@ pub trait LedgerPort {
     /// Fails if the request fails.
     fn lookup_accounts(&mut self, ids: &[AccountId]) -> Result<Vec<Account>, PortError>;
 
+    /// Returns the overdraft limits of those of the accounts that have one. By default none has.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    fn overdraft_limits(
+        &mut self,
+        _ids: &[AccountId],
+    ) -> Result<Vec<(AccountId, ledger::Amount)>, PortError> {
+        Ok(Vec::new())
+    }
+
     /// Returns which account each number names, in order. By default there is no directory.
     ///
     /// # Errors

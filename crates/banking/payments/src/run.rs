@@ -348,6 +348,8 @@ impl<'a> BookingPass<'a> {
             plans().flat_map(|plan| [&plan.debit, &plan.credit]),
             AccountOpener::Payment,
         )?;
+        self.accounts
+            .load_overdrafts(port, plans().map(|plan| (plan.debit.id(), plan.transfer.amount)))?;
         submissions.retain(|submission| {
             let row = &mut rows[submission.row];
             let Some(bookable) = &row.bookable else {

@@ -312,8 +312,12 @@ impl Replica {
         timestamp: TimestampNs,
         command: &Command,
     ) -> Result<(), ProjectionError> {
+        // The tables do not hold the overdraft limits, which the writer has enforced.
+        let has_overdrafts = self.ledger.rules_version() >= ledger::OVERDRAFTS_SINCE;
+        let mut guard =
+            ledger::OverdraftsOnly(|_| ledger::Amount(if has_overdrafts { u128::MAX } else { 0 }));
         self.ledger
-            .apply(&NoArchive, timestamp, command, &mut self.outcome)
+            .apply_guarded(&NoArchive, &mut guard, timestamp, command, &mut self.outcome)
             .map_err(|error| unexpected_archive_fault(location.0, location.1, &error))?;
         if self.outcome.timestamp != timestamp {
             return replay_differs(location, "replay produced a different timestamp");

@@ -214,6 +214,10 @@ impl LedgerPort for GrpcPort {
         accounts.collect::<Result<_, _>>().map_err(invalid_response)
     }
 
+    fn overdraft_limits(&mut self, ids: &[AccountId]) -> Result<Vec<(AccountId, ledger::Amount)>, PortError> {
+        self.remote().overdraft_limits(ids).map_err(port_error)
+    }
+
     fn number_states(
         &mut self,
         numbers: &[payments::AccountNumber],

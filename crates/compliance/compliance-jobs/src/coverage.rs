@@ -73,16 +73,21 @@ impl Service {
         *self.lock_coverage()
     }
 
-    /// Counts each linked chain as one payment, unless it only resolves holds. `named` is from [`Self::screen`].
+    /// Counts each linked chain as one payment, unless it only resolves or renews holds. `named` is from [`Self::screen`].
     pub fn count_payments(&self, transfers: &[Transfer], named: &[Target]) {
         let resolves_hold = TransferFlags::POST_PENDING_TRANSFER | TransferFlags::VOID_PENDING_TRANSFER;
         let (mut named, mut count) = (named.iter().copied().peekable(), NameCount::begin());
         for chain in transfers.split_inclusive(|it| !it.flags.contains(TransferFlags::LINKED)) {
             let (mut has_name, mut is_payment) = (false, false);
+            let mut previous: Option<&Transfer> = None;
             for transfer in chain {
+                let is_renewal = transfer.flags.contains(TransferFlags::PENDING)
+                    && previous.is_some_and(|it| it.flags.intersects(resolves_hold));
+                previous = Some(transfer);
                 has_name |= named.next_if_eq(&Target::Payment(transfer.id.0)).is_some();
-                is_payment |=
-                    !transfer.flags.intersects(resolves_hold) && transfer.ledger != self.probe_ledger;
+                is_payment |= !transfer.flags.intersects(resolves_hold)
+                    && !is_renewal
+                    && transfer.ledger != self.probe_ledger;
             }
             if is_payment {
                 count.add(has_name);

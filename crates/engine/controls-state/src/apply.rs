@@ -1,7 +1,8 @@
 //! Applies commands that have passed [`Controls::refusal`].
 
 use crate::compliance::{
-    ComplianceAction, ComplianceSetting, Stamp, customer_freeze_item, freeze_item, removal_item,
+    ComplianceAction, ComplianceSetting, Stamp, customer_freeze_item, freeze_item, overdraft_item,
+    removal_item,
 };
 use crate::content::ExternalValue;
 use crate::privacy::PrivacyAction;
@@ -137,7 +138,7 @@ impl Controls {
             Action::UseApproval { proposal } => self.use_approval(*proposal, now),
             Action::Recovery(action) => self.apply_recovery(access, now, actor, action),
             Action::Compliance(action) => {
-                self.outdate_unfreezing(now, action);
+                self.outdate_relaxing(now, action);
                 let last_case_id = self.last_case_id();
                 let closed_before = self.compliance.closed_case_count();
                 self.compliance.apply(now.0, actor, last_case_id, action);
@@ -159,9 +160,13 @@ impl Controls {
         }
     }
 
-    /// An approver must not end a freeze whose newest cause the maker did not know, nor remove the names of another edition.
-    pub(crate) fn outdate_unfreezing(&mut self, now: TimestampNs, action: &ComplianceAction) {
+    /// An approver must not undo a restriction that the maker did not know: the newest cause of a freeze, a lower overdraft
+    /// limit, or the names of another edition.
+    pub(crate) fn outdate_relaxing(&mut self, now: TimestampNs, action: &ComplianceAction) {
         match action {
+            ComplianceAction::LowerOverdraft { account, .. } => {
+                self.outdate_proposals(now, &overdraft_item(*account))
+            }
             ComplianceAction::ImportList { list, .. } => {
                 self.outdate_proposals(now, &removal_item(&list.source))
             }

@@ -190,6 +190,7 @@ impl Command {
     pub fn first_rules_version(&self) -> u32 {
         match &self.action {
             Action::Compliance(ComplianceAction::FreezeCustomer { .. }) => ledger::PARTIES_SINCE,
+            Action::Compliance(ComplianceAction::LowerOverdraft { .. }) => ledger::OVERDRAFTS_SINCE,
             Action::Compliance(ComplianceAction::ConfirmHit { customers, .. }) if !customers.is_empty() => {
                 ledger::PARTIES_SINCE
             }

@@ -153,6 +153,7 @@ impl Setting {
             Self::Compliance(
                 ComplianceSetting::UnfreezeCustomer { .. } | ComplianceSetting::OwnersAreCustomers(_),
             ) => ledger::PARTIES_SINCE,
+            Self::Compliance(ComplianceSetting::Overdraft { .. }) => ledger::OVERDRAFTS_SINCE,
             Self::Compliance(_) => ledger::COMPLIANCE_SINCE,
             Self::Privacy(_) => ledger::PRIVACY_SINCE,
             Self::Allow(_) | Self::BeginReplay(_) | Self::WaiveReplay => ledger::RECOVERY_SINCE,

@@ -6,7 +6,7 @@ use crate::events::metadata_at;
 use crate::proposals::key_item;
 use crate::{APPROVER, Action, Command, Content, Controls, DAY_NS, Setting};
 use access::{Access, Change, ChangeResult};
-use ledger::envelope::{PartyChange, ciphertext};
+use ledger::envelope::{PartyChange, Renewal, ciphertext};
 use ledger::{ActorId, Amount, CreateTransferResult, Events, TimestampNs, Transfer, TransferFlags};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,12 +190,15 @@ fn is_in_same_chain(one: (&[Transfer], usize), other: (&[Transfer], usize)) -> b
 }
 
 /// The transfer at `index`, with the most that it can newly commit as its amount. Posting or voiding commits nothing,
-/// because the hold was judged, unless the post names another party.
+/// because the hold was judged, unless the post names another party. A renewal commits what it adds.
 pub(crate) fn commitment(events: &Events<Transfer>, index: usize) -> Transfer {
     let resolves_hold = TransferFlags::POST_PENDING_TRANSFER | TransferFlags::VOID_PENDING_TRANSFER;
     let transfer = &events.events[index];
     if !transfer.flags.intersects(resolves_hold) {
-        return *transfer;
+        return Transfer {
+            amount: renewal_at(events, index).map_or(transfer.amount, |it| it.added),
+            ..*transfer
+        };
     }
     match metadata_at(events, index).and_then(|stored| PartyChange::split(stored).0) {
         Some(change) => change.resolve(transfer),
@@ -204,6 +207,12 @@ pub(crate) fn commitment(events: &Events<Transfer>, index: usize) -> Transfer {
             ..*transfer
         },
     }
+}
+
+#[inline]
+fn renewal_at(events: &Events<Transfer>, index: usize) -> Option<Renewal> {
+    let is_hold = events.events[index].flags.contains(TransferFlags::PENDING);
+    Renewal::of(is_hold.then(|| metadata_at(events, index))?)
 }
 
 impl Controls {
@@ -275,9 +284,10 @@ impl Controls {
                 continue;
             }
             let Transfer { amount, ledger, .. } = commitment(events, index);
+            let renewed_total = renewal_at(events, index).map_or(0, |it| it.total.0);
             if rule
                 .amount_max
-                .is_some_and(|limit| chain.add(events, index) > limit)
+                .is_some_and(|limit| chain.add(events, index).max(renewed_total) > limit)
             {
                 return Ok(Some(Reason::Amount));
             }

@@ -16,7 +16,7 @@ pub enum NotWithShards {
     UserLimit,
     /// No shard sees all of a maker's transfers.
     DailyTotal,
-    /// The cases and erasures do not fit into the message that starts a shard.
+    /// The cases, erasures and overdraft limits do not fit into the message that starts a shard.
     TooLarge,
 }
 
@@ -65,7 +65,8 @@ impl Controls {
     #[must_use]
     pub fn conflict_with_shards(&self) -> Option<NotWithShards> {
         let mut subjects = self.compliance.limits().map(|((_, subject), _)| *subject);
-        let is_too_large = || self.privacy.is_uncapped() && self.encode().len() > INITIAL_BYTES_MAX;
+        let is_unbounded = self.privacy.is_uncapped() || self.compliance.overdrafts().len() > 0;
+        let is_too_large = || is_unbounded && self.encode().len() > INITIAL_BYTES_MAX;
         daily_total(self.approval())
             .or_else(|| subjects.find_map(user_limit))
             .or_else(|| is_too_large().then_some(NotWithShards::TooLarge))
@@ -108,7 +109,9 @@ impl fmt::Display for NotWithShards {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
             Self::UserLimit => "a limit per user cannot be combined with shards; use limits per account",
-            Self::TooLarge => "no shard can be added while the stored cases and erasures exceed 200 MiB",
+            Self::TooLarge => {
+                "no shard can be added while the stored cases, erasures and overdraft limits exceed 200 MiB"
+            }
             Self::DailyTotal => {
                 "a maker's daily total cannot be combined with shards; use an approval limit per transfer"
             }

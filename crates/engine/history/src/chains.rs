@@ -1,7 +1,7 @@
 //! Finds linked chains. The transfers of one are consecutive rows, of which all but the last are linked.
 
 use crate::view::{RecordKind, RecordReader};
-use crate::{HistoryError, Reader};
+use crate::{HistoryError, Reader, StoredRow};
 use ledger::{Row, RowKind, RowNumber, Transfer, TransferFlags, TransferId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,6 +72,19 @@ impl Reader {
             }
         }
         Ok(pooled)
+    }
+
+    /// The transfer that follows this one in its chain.
+    ///
+    /// # Errors
+    /// [`HistoryError`] when the files cannot be read.
+    pub fn next_leg(&self, id: TransferId) -> Result<Option<StoredRow>, HistoryError> {
+        let Some(member) = self.find_row_by_id(id)?.filter(|it| is_linked(&it.row)) else {
+            return Ok(None);
+        };
+        let view = self.current_view.load_full();
+        let (next, _) = RecordReader::new(&view, RecordKind::Rows).row(member.number.0 + 1)?;
+        self.find_row_by_id(next.transfer.id)
     }
 
     fn legs(&self, id: TransferId) -> Result<Vec<Transfer>, HistoryError> {

@@ -285,7 +285,7 @@ impl Verification {
 
     fn check_totals(&mut self) {
         let ledger = self.state.ledger();
-        for violation in ledger.check_invariants() {
+        for violation in self.state.violations() {
             self.report.add_problem(violation.to_string());
         }
         for number in 0..ledger.accounts_len() {

@@ -9,7 +9,7 @@ use crate::message::{Cause, Objection};
 use ledger::{
     Account, AccountFlags, AccountId, ActorId, Amount, Archive, Candidate, Code, Command, CommandBody,
     Control, CreateAccountResult, CreateTransferResult, Events, Guard, Ledger, LedgerId, NoGuard, Outcome,
-    TimestampNs, Transfer, TransferFlags, TransferId, TransferReply,
+    OverdraftsOnly, TimestampNs, Transfer, TransferFlags, TransferId, TransferReply,
 };
 use std::collections::BTreeMap;
 
@@ -94,7 +94,10 @@ impl Step<'_> {
             return Ok(Vec::new());
         }
         let ids: Vec<_> = transfers.events.iter().map(|transfer| transfer.id).collect();
-        let outcome = self.run_ledger(&mut NoGuard, CommandBody::CreateTransfers(transfers))?;
+        let mut guard = OverdraftsOnly(|account| self.controls.highest_overdraft(account));
+        let body = CommandBody::CreateTransfers(transfers);
+        let outcome = run(self.ledger, self.archive, &mut guard, ActorId(0), body)?;
+        self.absorb(&outcome);
         match first_failure(&outcome.transfers) {
             None => Ok(outcome.transfers),
             Some((index, result)) => Err(Fault::UnexpectedResult {

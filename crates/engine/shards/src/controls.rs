@@ -8,7 +8,7 @@ use crate::Chain;
 use crate::message::Leg;
 use ledger::{
     AccountId, AccountNumber, ActorId, Amount, Archive, ArchiveFault, Candidate, Control, Guard, Ledger,
-    LedgerId, Outcome, TimestampNs, Transfer,
+    LedgerId, Outcome, RenewedHold, TimestampNs, Transfer,
 };
 
 /// The parts of a transfer for which this shard is responsible.
@@ -45,6 +45,30 @@ pub trait Controls {
     /// # Errors
     /// The control that refuses the transfer.
     fn admit(&mut self, actor: ActorId, candidate: Candidate<'_>, scope: Scope) -> Result<(), Control>;
+
+    /// Like [`Controls::admit`], for a hold that continues another.
+    ///
+    /// # Errors
+    /// Same as [`Controls::admit`].
+    fn admit_renewal(
+        &mut self,
+        actor: ActorId,
+        candidate: Candidate<'_>,
+        _renewed: RenewedHold,
+        scope: Scope,
+    ) -> Result<(), Control> {
+        self.admit(actor, candidate, scope)
+    }
+
+    /// See [`Guard::overdraft_limit`].
+    fn overdraft_limit(&self, _account: AccountId) -> Amount {
+        Amount(0)
+    }
+
+    /// The highest overdraft limit that an account has ever had. A promise stays valid when the limit is lowered.
+    fn highest_overdraft(&self, _account: AccountId) -> Amount {
+        Amount(0)
+    }
 
     /// Makes [`Controls::admit`] refuse nothing for the rest of this step, whose chain was first booked at this time.
     fn admit_as_replayed(&mut self, _first_booked_at: TimestampNs) {}
@@ -117,7 +141,21 @@ pub(crate) struct CoordinatorGuard<'a> {
     pub(crate) owns: &'a dyn Fn(AccountId) -> bool,
 }
 
+impl CoordinatorGuard<'_> {
+    fn scope(&self, transfer: &Transfer) -> Scope {
+        Scope {
+            debit: (self.owns)(transfer.debit_account_id),
+            credit: (self.owns)(transfer.credit_account_id),
+            sender: true,
+        }
+    }
+}
+
 impl Guard for CoordinatorGuard<'_> {
+    fn overdraft_limit(&self, account: AccountId) -> Amount {
+        self.controls.overdraft_limit(account)
+    }
+
     fn frozen_amount(&self, account: AccountId) -> Amount {
         if (self.owns)(account) {
             self.controls.frozen_amount(account)
@@ -131,12 +169,13 @@ impl Guard for CoordinatorGuard<'_> {
     }
 
     fn admit(&mut self, candidate: Candidate<'_>) -> Result<(), Control> {
-        let scope = Scope {
-            debit: (self.owns)(candidate.transfer.debit_account_id),
-            credit: (self.owns)(candidate.transfer.credit_account_id),
-            sender: true,
-        };
+        let scope = self.scope(candidate.transfer);
         self.controls.admit(self.actor, candidate, scope)
+    }
+
+    fn admit_renewal(&mut self, candidate: Candidate<'_>, renewed: RenewedHold) -> Result<(), Control> {
+        let scope = self.scope(candidate.transfer);
+        self.controls.admit_renewal(self.actor, candidate, renewed, scope)
     }
 
     fn commit(&mut self) {
@@ -158,20 +197,8 @@ pub(crate) struct ParticipantGuard<'a> {
     pub(crate) legs: std::slice::Iter<'a, Leg>,
 }
 
-impl Guard for ParticipantGuard<'_> {
-    fn frozen_amount(&self, account: AccountId) -> Amount {
-        if (self.owns)(account) {
-            self.controls.frozen_amount(account)
-        } else {
-            Amount(0)
-        }
-    }
-
-    fn closed_before(&self) -> TimestampNs {
-        self.controls.closed_before()
-    }
-
-    fn admit(&mut self, candidate: Candidate<'_>) -> Result<(), Control> {
+impl ParticipantGuard<'_> {
+    fn admit_leg(&mut self, candidate: Candidate<'_>, renewed: Option<RenewedHold>) -> Result<(), Control> {
         let leg = self.legs.find(|leg| leg.transfer.id == candidate.transfer.id);
         let real = leg.expect("the ledger admits the legs in order").transfer;
         let transfer = Transfer {
@@ -188,7 +215,36 @@ impl Guard for ParticipantGuard<'_> {
             transfer: &transfer,
             ..candidate
         };
-        self.controls.admit(self.actor, candidate, scope)
+        match renewed {
+            Some(renewed) => self.controls.admit_renewal(self.actor, candidate, renewed, scope),
+            None => self.controls.admit(self.actor, candidate, scope),
+        }
+    }
+}
+
+impl Guard for ParticipantGuard<'_> {
+    fn overdraft_limit(&self, account: AccountId) -> Amount {
+        self.controls.overdraft_limit(account)
+    }
+
+    fn frozen_amount(&self, account: AccountId) -> Amount {
+        if (self.owns)(account) {
+            self.controls.frozen_amount(account)
+        } else {
+            Amount(0)
+        }
+    }
+
+    fn closed_before(&self) -> TimestampNs {
+        self.controls.closed_before()
+    }
+
+    fn admit(&mut self, candidate: Candidate<'_>) -> Result<(), Control> {
+        self.admit_leg(candidate, None)
+    }
+
+    fn admit_renewal(&mut self, candidate: Candidate<'_>, renewed: RenewedHold) -> Result<(), Control> {
+        self.admit_leg(candidate, Some(renewed))
     }
 
     fn commit(&mut self) {}

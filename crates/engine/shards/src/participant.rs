@@ -34,13 +34,13 @@ enum Side {
 }
 
 /// How much more one side of an account can take, pending or posted, before its limit or an overflow stops it.
-fn headroom(flags: AccountFlags, balances: &Balances, side: Side) -> u128 {
+fn headroom(flags: AccountFlags, overdraft: Amount, balances: &Balances, side: Side) -> u128 {
     let (pending, posted, limit, cover) = match side {
         Side::Debit => (
             balances.debits_pending,
             balances.debits_posted,
             AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS,
-            balances.credits_posted,
+            Amount(balances.credits_posted.0.saturating_add(overdraft.0)),
         ),
         Side::Credit => (
             balances.credits_pending,
@@ -150,8 +150,9 @@ impl Step<'_> {
                 let Some(account) = self.own_account(share, id) else {
                     continue;
                 };
-                let before = headroom(account.flags, &account.balances, side);
-                let used = before.saturating_sub(headroom(account.flags, after, side));
+                let overdraft = self.controls.highest_overdraft(id);
+                let before = headroom(account.flags, overdraft, &account.balances, side);
+                let used = before.saturating_sub(headroom(account.flags, overdraft, after, side));
                 let need = needs.entry((id, account.ledger, side)).or_default();
                 *need = used.max(*need);
             }

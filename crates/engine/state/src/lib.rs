@@ -218,6 +218,14 @@ impl State {
         self.usage.follow_rules(version);
     }
 
+    /// The ledger's broken invariants; see [`Ledger::check_invariants_with`].
+    #[must_use]
+    pub fn violations(&self) -> Vec<ledger::Violation> {
+        let compliance = self.controls.compliance();
+        self.ledger
+            .check_invariants_with(|account| ledger::Amount(compliance.overdraft(account.0).highest))
+    }
+
     /// The timestamp of the last event in any state machine, or 0 if there is none.
     #[must_use]
     pub fn last_timestamp(&self) -> TimestampNs {

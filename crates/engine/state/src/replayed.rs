@@ -143,7 +143,7 @@ impl State {
         chain: &Events<Transfer>,
     ) -> Result<Option<CreateTransferResult>, ArchiveFault> {
         let mut guard = ExactAmounts {
-            closed_before: TimestampNs(self.controls.compliance().closed_to_replay_before()),
+            compliance: self.controls.compliance(),
             chain: chain.events.iter(),
         };
         let (replies, shortfall) = self.ledger.preview_guarded(archive, &mut guard, now, chain)?;
@@ -260,13 +260,17 @@ impl State {
 
 /// Refuses a transfer that would move less than its amount.
 struct ExactAmounts<'a> {
-    closed_before: TimestampNs,
+    compliance: &'a controls::compliance::Compliance,
     chain: std::slice::Iter<'a, Transfer>,
 }
 
 impl ledger::Guard for ExactAmounts<'_> {
     fn closed_before(&self) -> TimestampNs {
-        self.closed_before
+        TimestampNs(self.compliance.closed_to_replay_before())
+    }
+
+    fn overdraft_limit(&self, account: ledger::AccountId) -> ledger::Amount {
+        ledger::Amount(self.compliance.overdraft(account.0).highest)
     }
 
     fn admit(&mut self, candidate: ledger::Candidate<'_>) -> Result<(), ledger::Control> {

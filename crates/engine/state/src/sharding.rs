@@ -6,7 +6,7 @@ use controls::compliance::{Compliance, Sides, Usage};
 use controls::contract::{self, ChangeKind};
 use ledger::{
     AccountId, AccountNumber, ActorId, Archive, ArchiveFault, Candidate, CommandBody, Control, Ledger,
-    LedgerId, Outcome, Stage, TimestampNs, Transfer, TransferFlags,
+    LedgerId, Outcome, RenewedHold, Stage, TimestampNs, Transfer, TransferFlags,
 };
 use records::{Records, RefundRefusal};
 use shards::{Answer, AttemptId, Chain, Fault, Host, Placement, Refusal, Scope, ShardId, Shards};
@@ -27,6 +27,14 @@ struct ShardControls<'a> {
     recovery: &'a controls::recovery::Recovery,
 }
 
+fn sides_of(scope: Scope) -> Sides {
+    Sides {
+        debit: scope.debit,
+        credit: scope.credit,
+        sender: scope.sender,
+    }
+}
+
 impl shards::Controls for ShardControls<'_> {
     fn restrictions(&self, account: AccountId, ledger: LedgerId) -> shards::Restrictions {
         crate::pinned::restrictions(self.compliance, account, ledger)
@@ -37,21 +45,27 @@ impl shards::Controls for ShardControls<'_> {
     }
 
     fn admit(&mut self, actor: ActorId, candidate: Candidate<'_>, scope: Scope) -> Result<(), Control> {
-        let Scope {
-            debit,
-            credit,
-            sender,
-        } = scope;
-        self.usage.admit(
-            self.compliance,
-            actor,
-            candidate,
-            Sides {
-                debit,
-                credit,
-                sender,
-            },
-        )
+        self.usage
+            .admit(self.compliance, actor, candidate, None, sides_of(scope))
+    }
+
+    fn admit_renewal(
+        &mut self,
+        actor: ActorId,
+        candidate: Candidate<'_>,
+        renewed: RenewedHold,
+        scope: Scope,
+    ) -> Result<(), Control> {
+        self.usage
+            .admit(self.compliance, actor, candidate, Some(renewed), sides_of(scope))
+    }
+
+    fn overdraft_limit(&self, account: AccountId) -> ledger::Amount {
+        self.usage.overdraft_limit(self.compliance, account)
+    }
+
+    fn highest_overdraft(&self, account: AccountId) -> ledger::Amount {
+        ledger::Amount(self.compliance.overdraft(account.0).highest)
     }
 
     fn frozen_amount(&self, account: AccountId) -> ledger::Amount {
@@ -268,7 +282,7 @@ impl State {
             }
             let admitted = self
                 .usage
-                .admit(self.controls.compliance(), actor, candidate, sides);
+                .admit(self.controls.compliance(), actor, candidate, None, sides);
             admitted.err().map(|control| (index, control))
         });
         self.usage.roll_back();

@@ -369,6 +369,16 @@ impl LedgerPort for GatewayPort {
         })
     }
 
+    fn overdraft_limits(&mut self, ids: &[AccountId]) -> Result<Vec<(AccountId, ledger::Amount)>, PortError> {
+        self.call("lookupAccounts", &ids.to_vec(), |step, ids| async move {
+            Ok(step
+                .gateway
+                .overdraft_limits(step.request(), ids)
+                .await?
+                .into_inner())
+        })
+    }
+
     fn number_states(
         &mut self,
         numbers: &[payments::AccountNumber],

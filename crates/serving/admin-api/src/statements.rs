@@ -175,7 +175,9 @@ async fn statement_request(
         .lookup_accounts(as_operation("lookupAccounts"), vec![id])
         .await?;
     let account = gateway.with_labels(found)?.into_inner().items.pop();
-    let LabeledAccount { view, label, number } = account.ok_or(ApiError::AccountNotFound)?;
+    let LabeledAccount {
+        view, label, number, ..
+    } = account.ok_or(ApiError::AccountNotFound)?;
     let ledgers = gateway.ledgers(as_operation("listLedgers")).await?;
     let ledger = ledgers.iter().find(|it| it.ledger == view.account.ledger);
     let currency = ledger.map(|it| it.currency.clone()).unwrap_or_default();

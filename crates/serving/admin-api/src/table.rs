@@ -40,6 +40,7 @@ const AREAS: &[fn() -> Vec<Endpoint>] = &[
     compliance::screening::endpoints,
     compliance::limits::endpoints,
     compliance::freezes::endpoints,
+    compliance::overdrafts::endpoints,
     compliance::customers::endpoints,
     crate::versions::endpoints,
     compliance::monitoring::endpoints,

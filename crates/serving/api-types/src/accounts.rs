@@ -132,6 +132,11 @@ pub struct StoredAccount {
     pub totals: Totals,
     #[serde(flatten)]
     pub net: NetBalance,
+    /// Absent if the account has none, like `available_with_overdraft`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overdraft_limit: Option<Decimal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub available_with_overdraft: Option<SignedDecimal>,
     /// The side that increases the balance.
     pub normal_side: Side,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -34,6 +34,8 @@ pub struct PaymentFacts {
     pub transaction_id: Option<Decimal>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refund_of: Option<Decimal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renewal_of: Option<Decimal>,
     /// Its own reference, or the one that it inherits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
@@ -109,7 +111,7 @@ pub struct Payment<T = StoredTransfer> {
     pub state: String,
     /// The transfer or hold with which it began, or the legs of that transaction in order.
     pub legs: Vec<T>,
-    /// Its captures, voids, expiries and refunds, oldest first, with up to 1,000 refunds of each leg.
+    /// Its captures, voids, renewals, expiries and refunds, oldest first, with up to 1,000 refunds of each leg.
     pub follow_ups: Vec<T>,
     /// With `author=true`: the user who submitted the requested transfer, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -62,9 +62,11 @@ fn types_match_their_hand_written_schemas() {
     check::<transfers::TransferResults>("TransferResults");
     check::<transfers::TransferResult>("TransferResult");
     check::<transactions::Posting>("Posting");
+    check::<transactions::NewPosting>("NewPosting");
     check::<transactions::CreateTransaction>("CreateTransaction");
     check::<transactions::TransactionResult>("TransactionResult");
     check::<transactions::StoredTransaction>("StoredTransaction");
+    check::<transactions::TransactionUpdate>("TransactionUpdate");
     check::<schedule::ScheduledTransfer>("ScheduledTransfer");
     check::<schedule::ScheduledTransferPage>("ScheduledTransferPage");
     check::<schedule::CancelResults>("CancelResults");

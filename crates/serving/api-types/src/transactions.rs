@@ -2,7 +2,7 @@
 
 use crate::accounts::Side;
 use crate::transfers::{StoredTransfer, TransferResult};
-use crate::values::{Decimal, Id, Metadata, MinorUnits, Uint64};
+use crate::values::{Decimal, Id, Metadata, MinorUnits, ShortText, Uint64};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -16,6 +16,35 @@ pub struct Posting {
     pub amount: Decimal,
 }
 
+/// A posting in a request. It has either an id or a number, and either a ledger or a currency.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct NewPosting {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account_id: Option<Decimal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account_number: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ledger: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub currency: Option<String>,
+    pub side: Side,
+    pub amount: Decimal,
+}
+
+impl From<&Posting> for NewPosting {
+    fn from(posting: &Posting) -> Self {
+        Self {
+            account_id: Some(posting.account_id),
+            account_number: None,
+            ledger: Some(posting.ledger),
+            currency: None,
+            side: posting.side,
+            amount: posting.amount,
+        }
+    }
+}
+
 /// A transaction to book or to preview.
 #[derive(Clone, Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -23,7 +52,10 @@ pub struct CreateTransaction {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<Id>,
     pub code: u16,
-    pub postings: Vec<Posting>,
+    pub postings: Vec<NewPosting>,
+    /// For the postings that have neither a ledger nor a currency.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub currency: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_data_128: Option<Id>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -58,18 +90,22 @@ pub struct TransferAmount {
     pub amount: MinorUnits,
 }
 
-/// How much to capture for one account that a transaction credits, or to refund from it.
+/// How much to capture or add for one account that a transaction credits, or to refund from it.
 #[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AccountAmount {
     /// An account that the transaction credits.
-    pub account_id: Id,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account_id: Option<Id>,
+    /// Its IBAN or other number, in place of `account_id`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account_number: Option<ShortText>,
     /// In minor units.
     pub amount: MinorUnits,
 }
 
-/// The capture of a held transaction. What is not captured is released. Give at most one of `amount`, `accounts` and
-/// `transfers`, or none to capture everything.
+/// The capture of a held transaction or of one hold. Give at most one of `amount`, `accounts` and `transfers`, or none to
+/// capture all that is held.
 #[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CaptureTransaction {
@@ -80,18 +116,40 @@ pub struct CaptureTransaction {
     /// In minor units. It is divided among the transfers in proportion to what they hold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub amount: Option<MinorUnits>,
-    /// It must list every credited account, and at least one amount must be above 0.
+    /// At least one amount must be above 0. A final capture must list every account for which something is held.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accounts: Option<Vec<AccountAmount>>,
-    /// It must list every transfer, and at least one amount must be above 0.
+    /// At least one amount must be above 0. A final capture must list every transfer that still holds something.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transfers: Option<Vec<TransferAmount>>,
+    /// With `false`, the rest stays held for further captures. Default: `true`, which releases it.
+    #[serde(rename = "final", skip_serializing_if = "Option::is_none")]
+    pub is_final: Option<bool>,
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,
 }
 
-/// The release of a held transaction.
+/// An increase or an extension of a held transaction or of one hold. Give `add_amount` or `add_accounts`, a `timeout`, or both.
+#[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AdjustHold {
+    /// The id of the adjustment, which is a transaction of its own. A retry with the same id changes nothing more. Omit it to derive it
+    /// from the `Idempotency-Key`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<Id>,
+    /// How much more to hold, in minor units. It is divided among the transfers in proportion to what they hold.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub add_amount: Option<MinorUnits>,
+    /// How much more to hold for each listed account.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub add_accounts: Option<Vec<AccountAmount>>,
+    /// The seconds from now until it expires, or 0 for never. Default: the expiry stays.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<u32>,
+}
+
+/// The release of what a transaction or one hold still holds.
 #[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct VoidTransaction {
@@ -151,6 +209,22 @@ pub struct TransactionTotals {
     pub captured: Decimal,
     pub refunded: Decimal,
     pub refundable: Decimal,
+}
+
+/// A transaction directly after a change, as an event describes it.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct TransactionUpdate {
+    pub id: Decimal,
+    pub code: u16,
+    /// One of [`crate::payments::PAYMENT_STATES`].
+    pub state: String,
+    pub totals: Vec<TransactionTotals>,
+    pub postings: Vec<Posting>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Metadata>,
 }
 
 /// A transaction with the transfers that it was split into.

@@ -10,7 +10,7 @@ use serde_json::Value;
 /// A transfer that the ledger has accepted.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Booking {
-    /// The id of the transfer, or of the transaction that captures, voids or refunds another.
+    /// The id of the transfer, or of the transaction that captures, voids, adjusts or refunds another.
     pub id: Decimal,
     /// What the transfer did when it was accepted, or `scheduled` until it is due. `released` is a voided
     /// hold.
@@ -105,9 +105,12 @@ pub struct HoldStatus {
     /// The id of the transfer that posted or voided the hold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resolved_by: Option<Decimal>,
-    /// The part of the hold that was posted, in minor units. The rest was released.
+    /// The part of the hold that was posted, in minor units. The rest was released, unless the hold was renewed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub posted_amount: Option<Decimal>,
+    /// The hold that continues this one after a capture with `final: false` or an adjustment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renewed_by: Option<Decimal>,
 }
 
 /// The refunds of a transfer, as far as you may read them.

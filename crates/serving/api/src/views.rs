@@ -8,7 +8,7 @@ use api_types::accounts::{Balance, NetBalance, Side, Totals};
 use api_types::ledgers::{Ledger, TrialBalance, TrialBalanceLine};
 use api_types::payments::{Party, PaymentFacts};
 use api_types::problems::ActiveProblem;
-use api_types::transactions::{Posting, TransactionTotals};
+use api_types::transactions::{Posting, TransactionTotals, TransactionUpdate};
 use api_types::values::{Decimal, SignedDecimal};
 use auth::{Filtered, LabeledAccount, Page, ResultNotes, VisibleTransfer, VisibleTrialBalance};
 use ledger::{AccountFlags, AccountReply, Balances, LedgerDescription, TransferReply};
@@ -16,7 +16,7 @@ use node::Withheld;
 use node::{BalanceAt, NodeStatus, WriterLocation};
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 use serde_json::value::RawValue;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use wire::flags;
 
 pub fn decimal64(number: u64) -> Decimal {
@@ -137,7 +137,14 @@ pub(crate) fn raw_metadata(json: Option<Vec<u8>>) -> Result<Option<Box<RawValue>
 }
 
 /// An account as JSON.
-pub fn account(LabeledAccount { view, label, number }: LabeledAccount) -> Result<impl Serialize, ApiError> {
+pub fn account(
+    LabeledAccount {
+        view,
+        label,
+        number,
+        overdraft_limit,
+    }: LabeledAccount,
+) -> Result<impl Serialize, ApiError> {
     #[derive(serde::Serialize)]
     struct Account<F: Serialize> {
         id: Decimal,
@@ -145,6 +152,10 @@ pub fn account(LabeledAccount { view, label, number }: LabeledAccount) -> Result
         totals: Totals,
         #[serde(flatten)]
         net: NetBalance,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        overdraft_limit: Option<Decimal>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        available_with_overdraft: Option<SignedDecimal>,
         normal_side: Side,
         #[serde(flatten)]
         label: auth::AccountLabel,
@@ -163,10 +174,14 @@ pub fn account(LabeledAccount { view, label, number }: LabeledAccount) -> Result
         metadata_withheld: Option<&'static str>,
     }
     let account = &view.account;
+    let overdraft_limit = Some(overdraft_limit).filter(|it| *it > 0);
     Ok(Account {
         id: Decimal(account.id.0),
         totals: totals(&account.balances),
         net: net_balance(&account.balances, account.flags),
+        overdraft_limit: overdraft_limit.map(Decimal),
+        available_with_overdraft: overdraft_limit
+            .map(|it| SignedDecimal(account.balances.available_with_overdraft(ledger::Amount(it)))),
         normal_side: normal_side(account.flags),
         label,
         account_number: number,
@@ -198,6 +213,7 @@ pub fn take_payment_facts(view: &mut VisibleTransfer) -> PaymentFacts {
     PaymentFacts {
         transaction_id: view.transaction_id.map(Decimal),
         refund_of: facts.refund_of.map(|id| Decimal(id.0)),
+        renewal_of: facts.renewal_of.map(|id| Decimal(id.0)),
         reference: view.reference.take().or(facts.inherited_reference),
         description: facts.description,
         debtor: party(facts.debtor),
@@ -264,14 +280,24 @@ pub fn transfer(mut view: VisibleTransfer) -> Result<impl Serialize, ApiError> {
     })
 }
 
-/// Sums the transfers' debits and credits by account and side, in order of first appearance. A void counts only among voids.
+/// Sums the transfers' debits and credits by account and side, in order of first appearance.
+///
+/// A capture shows only its posts, an adjustment only its new holds, and a void what it released.
 fn postings(legs: &[VisibleTransfer]) -> Result<Vec<Posting>, ApiError> {
     let mut posting_indexes = HashMap::new();
     let mut postings: Vec<Posting> = Vec::new();
-    let is_void = |it: &&ledger::Transfer| it.flags.contains(ledger::TransferFlags::VOID_PENDING_TRANSFER);
-    let transfers = legs.iter().map(|leg| &leg.transfer);
-    let only_releases = transfers.clone().all(|it| is_void(&it));
-    for transfer in transfers.filter(|it| only_releases || !is_void(it)) {
+    let rank = |leg: &VisibleTransfer| {
+        let is_void = leg
+            .transfer
+            .flags
+            .contains(ledger::TransferFlags::VOID_PENDING_TRANSFER);
+        (
+            is_void,
+            leg.facts.as_ref().is_some_and(|it| it.renewal_of.is_some()),
+        )
+    };
+    let shown = legs.iter().map(rank).min();
+    for VisibleTransfer { transfer, .. } in legs.iter().filter(|it| Some(rank(it)) == shown) {
         let sides = [
             (Side::Debit, transfer.debit_account_id),
             (Side::Credit, transfer.credit_account_id),
@@ -294,6 +320,31 @@ fn postings(legs: &[VisibleTransfer]) -> Result<Vec<Posting>, ApiError> {
     Ok(postings)
 }
 
+fn transaction_totals(totals: BTreeMap<ledger::LedgerId, auth::LedgerTotals>) -> Vec<TransactionTotals> {
+    let views = totals.into_iter().map(|(ledger, sums)| TransactionTotals {
+        ledger: ledger.0,
+        held: Decimal(sums.held),
+        captured: Decimal(sums.captured),
+        refunded: Decimal(sums.refunded),
+        refundable: Decimal(sums.captured - sums.refunded),
+    });
+    views.collect()
+}
+
+pub(crate) fn transaction_update(order: auth::OrderUpdate) -> Result<TransactionUpdate, ApiError> {
+    let first_leg = &order.legs[0];
+    Ok(TransactionUpdate {
+        id: Decimal(order.id),
+        code: first_leg.transfer.code.0,
+        state: order.summary.state.to_owned(),
+        totals: transaction_totals(order.summary.totals),
+        postings: postings(&order.legs)?,
+        reference: first_leg.reference.clone(),
+        metadata: raw_metadata(first_leg.metadata.clone())?
+            .map(|it| api_types::values::Metadata(it.get().to_owned())),
+    })
+}
+
 /// A transaction as JSON.
 pub fn transaction(id: u128, details: Filtered<auth::Payment>) -> Result<impl Serialize, ApiError> {
     #[derive(serde::Serialize)]
@@ -313,16 +364,7 @@ pub fn transaction(id: u128, details: Filtered<auth::Payment>) -> Result<impl Se
         #[serde(skip_serializing_if = "Option::is_none")]
         metadata_withheld: Option<&'static str>,
     }
-    let totals = details
-        .totals()
-        .into_iter()
-        .map(|(ledger, sums)| TransactionTotals {
-            ledger: ledger.0,
-            held: Decimal(sums.held),
-            captured: Decimal(sums.captured),
-            refunded: Decimal(sums.refunded),
-            refundable: Decimal(sums.captured - sums.refunded),
-        });
+    let totals = transaction_totals(details.totals());
     let state = details.state();
     let mut legs = Vec::from_iter(details.into_inner().legs.into_iter().map(|it| it.transfer));
     let postings = postings(&legs)?;
@@ -344,7 +386,7 @@ pub fn transaction(id: u128, details: Filtered<auth::Payment>) -> Result<impl Se
         user_data_64: decimal64(first_leg.user_data_64),
         user_data_32: first_leg.user_data_32,
         state,
-        totals: totals.collect(),
+        totals,
         postings,
         transfers: legs.into_iter().map(transfer).collect::<Result<_, _>>()?,
         metadata: transaction_metadata,

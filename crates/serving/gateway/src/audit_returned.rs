@@ -51,6 +51,7 @@ impl Gateway {
         for event in &page.events {
             match &event.subject {
                 EventSubject::Transfer(row) => subjects.push(subject_of(row)),
+                EventSubject::Order(order) => subjects.extend(order.legs.iter().map(subject_of)),
                 EventSubject::FailedTransfer(failed) => subjects.extend(with_accounts(&failed.transfer)),
                 EventSubject::Proposal(id) => {
                     subjects.extend(id.map(|id| (SubjectKind::Proposal, u128::from(id))))

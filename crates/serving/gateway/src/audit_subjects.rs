@@ -106,11 +106,13 @@ impl Gateway {
             Action::Compliance(
                 ComplianceAction::Freeze { account, .. }
                 | ComplianceAction::FreezePartly { account, .. }
+                | ComplianceAction::LowerOverdraft { account, .. }
                 | ComplianceAction::Reconcile { account, .. },
             )
             | Action::Set(Setting::Compliance(
                 ComplianceSetting::Unfreeze { account, .. }
                 | ComplianceSetting::NarrowFreeze { account, .. }
+                | ComplianceSetting::Overdraft { account, .. }
                 | ComplianceSetting::ResetReconciliation(account),
             )) => vec![*account],
             Action::Compliance(ComplianceAction::FreezeCustomer { owner, .. })

@@ -17,10 +17,14 @@ mod financial_reports;
 mod follow_up;
 mod general_ledger;
 mod held_transactions;
+mod hold_history;
+mod hold_plan;
 mod idempotency;
 mod imports;
 mod journal_entries;
 mod labels;
+mod named_postings;
+mod order_events;
 mod party_changes;
 mod payment_facts;
 mod payment_files;
@@ -60,17 +64,20 @@ pub use feed::{Feed, FeedBlock, FeedBody, FeedEntry, FeedEvent, FeedOptions};
 pub use financial_reports::{ClosingEntry, LedgerFigures, Movement, ReportCursor, ReportPage, ReportScope};
 pub use follow_up::FollowUp;
 pub use general_ledger::DatedEntry;
+pub use hold_plan::HoldChange;
 pub use idempotency::{KeyScope, RequestKey};
 pub use journal_entries::{EntryOutcome, JournalEntry};
 pub use labels::{AccountLabel, LabeledAccount};
+pub use named_postings::PostingNames;
+pub use order_events::OrderUpdate;
 pub use payment_files::{
     PaymentOutcome, Receipt, ReceiptEntry, ReceiptPage, ReceiptQuery, StoredMapping, UploadStatus,
     VisiblePayment, VisibleReceipt,
 };
 pub use payment_search::PaymentQuery;
 pub use payment_view::{Party, PaymentFacts, StatedPayment};
-pub use payments::{LedgerTotals, Payment};
-pub use portions::Portion;
+pub use payments::{LedgerTotals, Payment, PaymentSummary};
+pub use portions::{NamedAccount, Portion};
 pub use preview::Preview;
 pub use query_batches::QueryKey;
 pub use read_filter::{Filtered, VisibleTransfer};

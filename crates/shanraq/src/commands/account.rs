@@ -5,11 +5,15 @@ use crate::output;
 use crate::time_arg::{DayBound, TimeArg};
 use anyhow::{Context, Result, bail};
 use api_types::account_numbers::{AccountNumberSet, SetAccountNumber, TwinList};
+use api_types::accounts::StoredAccount;
+use api_types::compliance::overdrafts::{AccountOverdraft, SetOverdraft};
+use api_types::values::MinorUnits;
 use api_types::versions::NameHistory;
 use clap::{Args, Subcommand};
 use ledger::{Account, AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerId};
 use remote::account_lookup::{AccountArg, account_names};
 use remote::admin_client::AdminClient;
+use remote::amount::AmountArg;
 use remote::books::BooksClient;
 use remote::grpc::{GrpcClient, RemoteArgs};
 use remote::id;
@@ -53,6 +57,15 @@ enum Action {
     Unfreeze(UnfreezeArgs),
     /// List the frozen accounts.
     Frozen,
+    /// Set how far an account with debits_must_not_exceed_credits may go below zero.
+    SetOverdraft {
+        /// Account id or IBAN.
+        /// Digits alone are always an id; write :2 for the account number 2.
+        id: AccountArg,
+        /// The new limit. 0 removes it. While approval is on, only raising it needs approval.
+        #[arg(long)]
+        limit: AmountArg,
+    },
     /// Set an account's name, its aliases or both.
     #[command(group = clap::ArgGroup::new("label").required(true).multiple(true))]
     Describe {
@@ -158,6 +171,22 @@ enum Action {
     },
 }
 
+/// The amount of a flag, in the minor units of an account's ledger.
+pub(super) fn minor_units(
+    remote: &RemoteArgs,
+    account: u128,
+    amount: &AmountArg,
+    flag: &'static str,
+) -> Result<MinorUnits> {
+    let ledger = AdminClient::new(remote)?
+        .get_as::<StoredAccount>(&format!("/v1/accounts/{account}"))?
+        .ledger;
+    let descriptions = remote.connect()?.ledger_descriptions()?;
+    Ok(MinorUnits(
+        amount.to_minor(ledger, descriptions.get(&ledger)).context(flag)?,
+    ))
+}
+
 /// Runs the command. Returns false if the ledger rejected the request or an account was not found.
 pub fn run(args: &AccountArgs) -> Result<bool> {
     let json = args.remote.json;
@@ -168,6 +197,15 @@ pub fn run(args: &AccountArgs) -> Result<bool> {
         Action::Freeze(it) => it.run(&args.remote, id_of(&it.common.id)?).map(|()| true),
         Action::Unfreeze(it) => it.run(&args.remote, id_of(&it.common.id)?).map(|()| true),
         Action::Frozen => super::freeze::list(&args.remote).map(|()| true),
+        Action::SetOverdraft { id, limit } => {
+            let id = id_of(id)?;
+            let body = SetOverdraft {
+                limit: minor_units(&args.remote, id, limit, "--limit")?,
+            };
+            let path = format!("/v1/accounts/{id}/overdraft");
+            let response = AdminClient::new(&args.remote)?.put_as::<AccountOverdraft>(&path, &body)?;
+            output::print(&[response.json], json).map(|()| true)
+        }
         Action::Describe { id, name, aliases } => {
             let mut aliases = aliases.clone();
             aliases

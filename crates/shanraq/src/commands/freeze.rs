@@ -1,7 +1,7 @@
 //! `shanraq account freeze`, `unfreeze` and `frozen`.
 
 use crate::output;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
 use api_types::values::{MinorUnits, Uint64};
 use clap::Args;
@@ -68,18 +68,9 @@ impl UnfreezeArgs {
 }
 
 fn minor_units(remote: &RemoteArgs, account: u128, amount: Option<&AmountArg>) -> Result<Option<MinorUnits>> {
-    let Some(amount) = amount else {
-        return Ok(None);
-    };
-    let ledger = AdminClient::new(remote)?
-        .get_as::<api_types::accounts::StoredAccount>(&format!("/v1/accounts/{account}"))?
-        .ledger;
-    let descriptions = remote.connect()?.ledger_descriptions()?;
-    Ok(Some(MinorUnits(
-        amount
-            .to_minor(ledger, descriptions.get(&ledger))
-            .context("--amount")?,
-    )))
+    amount
+        .map(|it| super::account::minor_units(remote, account, it, "--amount"))
+        .transpose()
 }
 
 fn send(remote: &RemoteArgs, path: &str, change: &ChangeFreeze) -> Result<()> {

@@ -52,6 +52,10 @@ impl LedgerPort for Backdating<'_> {
         self.ledger.lookup_accounts(ids)
     }
 
+    fn overdraft_limits(&mut self, ids: &[AccountId]) -> Result<Vec<(AccountId, ledger::Amount)>, PortError> {
+        self.ledger.overdraft_limits(ids)
+    }
+
     fn number_states(&mut self, numbers: &[AccountNumber]) -> Result<Vec<NumberState>, PortError> {
         self.ledger.number_states(numbers)
     }

@@ -4,6 +4,7 @@
 //! `before` to `after` is carried, and it never relaxes `current`.
 
 mod freezes;
+mod overdrafts;
 mod periods;
 mod reviews;
 
@@ -111,6 +112,7 @@ impl<'a> Comparison<'a> {
                 }
                 Carrier::Customers => self.customer_setting(out),
                 Carrier::Limits => self.limits(out),
+                Carrier::Overdrafts => self.overdrafts(out),
                 Carrier::Monitoring => self.monitoring(out),
                 Carrier::Periods => self.periods(out),
                 Carrier::Webhooks => self.webhooks(out)?,

@@ -38,6 +38,16 @@ impl Charge {
         }
     }
 
+    /// The charge of a renewal that keeps `rest` of this hold. It stays in the hold's windows, and is no further transfer.
+    pub(super) fn kept(&self, rest: u128) -> Self {
+        let added = Counter {
+            hourly_amount: self.added.hourly_amount.min(rest),
+            daily_amount: self.added.daily_amount.min(rest),
+            ..self.unused(0)
+        };
+        Self { added, ..*self }
+    }
+
     /// What is given back when the transfer ends after moving `moved`. The transfer itself stays counted.
     pub(super) fn unused(&self, moved: u128) -> Counter {
         Counter {
@@ -51,6 +61,17 @@ impl Charge {
 }
 
 impl Counter {
+    /// The counter with the amounts of `part`, in those windows of `part` that it still counts.
+    pub(super) fn with_amounts(mut self, part: Self) -> Self {
+        if self.hour == part.hour {
+            self.hourly_amount = self.hourly_amount.saturating_add(part.hourly_amount);
+        }
+        if self.day_end == part.day_end {
+            self.daily_amount = self.daily_amount.saturating_add(part.daily_amount);
+        }
+        self
+    }
+
     /// The counter without `part`, in those windows of `part` that it still counts.
     pub(super) fn without(mut self, part: Self) -> Self {
         // A sum that has saturated is unknown, so nothing can be subtracted from it.

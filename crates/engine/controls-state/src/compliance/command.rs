@@ -98,6 +98,13 @@ pub enum ComplianceAction {
     },
     /// Names the bank's zone before it changes for the first time; see [`super::FirstZone`].
     KeepTimeZone(String),
+    /// Lowers an account's overdraft limit, unless it is lower already.
+    LowerOverdraft {
+        /// The account's id.
+        account: u128,
+        /// In minor units.
+        limit: u128,
+    },
 }
 
 /// A change that needs a second person while approval is on.
@@ -193,6 +200,13 @@ pub enum ComplianceSetting {
     Accounting(AccountingSettings),
     /// Adds or replaces the rates of days that are not closed.
     Rates(Vec<ExchangeRate>),
+    /// Sets an account's overdraft limit.
+    Overdraft {
+        /// The account's id.
+        account: u128,
+        /// In minor units.
+        limit: u128,
+    },
 }
 
 impl ComplianceSetting {

@@ -4,12 +4,14 @@
 //! moves or reserves money. From rules version 9, a chain counts once, a migration counts by its own time, and a
 //! transfer gives back the amount that it ends up not moving.
 
+mod renewals;
+
 use super::charges::{Charge, ChargeKey};
 use super::limits::Owner;
 use super::{Caps, Compliance, Counter, Counters, Day, Finding, Freeze, LimitSubject, Target};
 use ledger::{
-    AccountId, AccountNumber, ActorId, Amount, Candidate, Control, Guard, Row, RowKind, Stage, TimestampNs,
-    Transfer, TransferFlags as Flags, TransferId,
+    AccountId, AccountNumber, ActorId, Amount, Candidate, Control, Guard, RenewedHold, Row, RowKind, Stage,
+    TimestampNs, Transfer, TransferFlags as Flags, TransferId,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,6 +32,8 @@ pub struct Usage {
     /// transfer never touches the set.
     chain_owners: BTreeSet<Owner>,
     last_leg_owners: Vec<Owner>,
+    /// The charges of the holds that the current chain renews, if they are settled only once it is booked.
+    unsettled: Vec<Charge>,
     counts_payments: bool,
     cache: AccountCache,
     /// Set while a replayed command is applied: when it was first booked.
@@ -139,6 +143,16 @@ impl Usage {
         })
     }
 
+    /// See [`Guard::overdraft_limit`]. A replay may draw on any limit that the account has had.
+    #[must_use]
+    pub fn overdraft_limit(&self, compliance: &Compliance, account: AccountId) -> Amount {
+        let overdraft = compliance.overdraft(account.0);
+        Amount(match self.first_booked_at {
+            Some(_) => overdraft.highest,
+            None => overdraft.limit,
+        })
+    }
+
     /// The guard for one command of `actor`, or `None` if no control could refuse anything.
     pub fn guard<'a>(&'a mut self, compliance: &'a Compliance, actor: ActorId) -> Option<impl Guard + 'a> {
         let sides = Sides {
@@ -159,12 +173,16 @@ impl Usage {
         compliance: &Compliance,
         actor: ActorId,
         candidate: Candidate<'_>,
+        renewed: Option<RenewedHold>,
         sides: Sides,
     ) -> Result<(), Control> {
         let Some(mut guard) = self.guard_for(sides, compliance, actor) else {
             return Ok(());
         };
-        let result = guard.admit(candidate);
+        let result = match renewed {
+            Some(renewed) => guard.admit_renewal(candidate, renewed),
+            None => guard.admit(candidate),
+        };
         guard.usage.refused = guard.refused;
         result
     }
@@ -175,6 +193,7 @@ impl Usage {
         self.undo_log.clear();
         self.charge_undo_log.clear();
         self.last_leg_owners.clear();
+        self.unsettled.clear();
         if !self.chain_owners.is_empty() {
             self.chain_owners.clear();
         }
@@ -282,7 +301,8 @@ impl Usage {
             && compliance.limits.is_empty()
             && compliance.freezes.is_empty()
             && compliance.blocked.is_empty()
-            && compliance.periods.is_empty();
+            && compliance.periods.is_empty()
+            && compliance.overdrafts.is_empty();
         if is_idle {
             return None;
         }
@@ -397,9 +417,14 @@ impl<'a> CommandGuard<'a> {
             others.hourly_count = others.hourly_count.saturating_sub(1);
             others.daily_count = others.daily_count.saturating_sub(1);
         }
-        let after = others
-            .plus(time, day, transfer.amount.0, caps)
-            .ok_or(Control::Limit)?;
+        let after = match self.usage.unsettled.is_empty() {
+            true => others.plus(time, day, transfer.amount.0, caps),
+            false => {
+                let caps = self.usage.caps_before_settling(owner, before, *caps);
+                others.plus(time, day, transfer.amount.0, &caps)
+            }
+        };
+        let after = after.ok_or(Control::Limit)?;
         Ok(Counted { owner, before, after })
     }
 
@@ -505,6 +530,14 @@ impl Guard for CommandGuard<'_> {
             self.store(counted, candidate);
         }
         Ok(())
+    }
+
+    fn admit_renewal(&mut self, candidate: Candidate<'_>, renewed: RenewedHold) -> Result<(), Control> {
+        self.renew(candidate, renewed)
+    }
+
+    fn overdraft_limit(&self, account: AccountId) -> Amount {
+        self.usage.overdraft_limit(self.compliance, account)
     }
 
     #[inline]

@@ -17,6 +17,7 @@ mod customers;
 mod decisions;
 mod guard;
 mod limits;
+mod overdrafts;
 mod partial_freezes;
 mod refusal;
 mod settings;
@@ -38,6 +39,8 @@ pub(crate) use customers::customer_freeze_item;
 pub use decisions::{AccountPair, Confirmation, DECISIONS_SINCE, HitKey, Revocation};
 pub use guard::{Sides, Usage};
 pub use limits::{Caps, Counter, Counters, LimitSubject};
+pub use overdrafts::Overdraft;
+pub(crate) use overdrafts::overdraft_item;
 pub use partial_freezes::PartialFreeze;
 pub use refusal::ComplianceRefusal;
 pub(crate) use settings::{freeze_item, removal_item};
@@ -83,6 +86,9 @@ pub struct Compliance {
     customers: customers::Customers,
     #[serde(default, skip_serializing_if = "accounting::Accounting::is_unused")]
     accounting: accounting::Accounting,
+    /// By account id.
+    #[serde(default, with = "pairs", skip_serializing_if = "Map::is_empty")]
+    overdrafts: Map<u128, Overdraft>,
 }
 
 /// The sanctions lists and how names are compared with them. Screening is on while there is a list.
@@ -344,6 +350,9 @@ impl Compliance {
                     amount: *amount,
                 };
                 self.edit_freeze(now, *account, |freeze| freeze.partial.push(order));
+            }
+            ComplianceAction::LowerOverdraft { account, limit } => {
+                self.set_overdraft(*account, self.overdraft(*account).limit.min(*limit));
             }
             ComplianceAction::CheckList(source) => {
                 if let Some(list) = self.screening.lists.get_mut(source) {

@@ -102,6 +102,7 @@ impl Compliance {
             | ComplianceAction::Freeze { .. }
             | ComplianceAction::FreezeCustomer { .. }
             | ComplianceAction::KeepTimeZone(_)
+            | ComplianceAction::LowerOverdraft { .. }
             | ComplianceAction::MappingTimeZone(_) => Ok(()),
         }
     }
@@ -240,6 +241,7 @@ impl Compliance {
             }
             ComplianceSetting::Rates(rates) => self.check_rates(rates),
             ComplianceSetting::Limit { .. }
+            | ComplianceSetting::Overdraft { .. }
             | ComplianceSetting::Accounting(_)
             | ComplianceSetting::Monitoring(_)
             | ComplianceSetting::TimeZone(_)

@@ -2,7 +2,7 @@
 
 use super::{
     CaseEvent, CaseStep, Compliance, ComplianceSetting, CountryAction, Freeze, LimitSubject, Period,
-    ScreeningSettings, Stamp, accounting, customer_freeze_item,
+    ScreeningSettings, Stamp, accounting, customer_freeze_item, overdraft_item,
 };
 use access::Access;
 use ledger::ActorId;
@@ -26,6 +26,7 @@ impl ComplianceSetting {
             Self::DropRetained { source, .. } => removal_item(source),
             Self::Unfreeze { account, .. } | Self::NarrowFreeze { account, .. } => freeze_item(*account),
             Self::UnfreezeCustomer { owner, .. } => customer_freeze_item(*owner),
+            Self::Overdraft { account, .. } => overdraft_item(*account),
             Self::OwnersAreCustomers(_) => "meaning of an account's owner".to_owned(),
             Self::TimeZone(_) => accounting::TIME_ZONE_ITEM.to_owned(),
             Self::Chart(_) => accounting::CHART_ITEM.to_owned(),
@@ -109,6 +110,7 @@ impl Compliance {
                 self.accounting.settings.insert_mut(start, settings.clone());
             }
             ComplianceSetting::Rates(rates) => self.store_rates(rates),
+            ComplianceSetting::Overdraft { account, limit } => self.set_overdraft(*account, *limit),
             ComplianceSetting::ClosePeriod {
                 cutoff, name, days, ..
             } => {
@@ -206,6 +208,10 @@ impl Compliance {
                 accounting::describe_settings(settings),
             ),
             ComplianceSetting::Rates(rates) => self.describe_rates(rates),
+            ComplianceSetting::Overdraft { account, limit } => (
+                format!("{} minor units", self.overdraft(*account).limit),
+                format!("{limit} minor units"),
+            ),
             ComplianceSetting::Monitoring(rules) => (or_off(self.monitoring()), or_off(rules.as_deref())),
             ComplianceSetting::ClosePeriod { cutoff, name, .. } => {
                 let text = |cutoff: u64| format!("closed before {}", format_time(cutoff));

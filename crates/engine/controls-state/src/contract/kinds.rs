@@ -54,6 +54,7 @@ impl Action {
                 ComplianceAction::Reconcile { .. } => Kind::Reconcile,
                 ComplianceAction::MappingTimeZone(_) => Kind::MappingTimeZone,
                 ComplianceAction::KeepTimeZone(_) => Kind::KeepTimeZone,
+                ComplianceAction::LowerOverdraft { .. } => Kind::LowerOverdraft,
             },
             Self::Privacy(action) => match action {
                 PrivacyAction::PlaceHold { .. } => Kind::PlaceLegalHold,
@@ -89,6 +90,7 @@ impl Setting {
                 ComplianceSetting::Screening(_) => Kind::ScreeningSettings,
                 ComplianceSetting::RemoveList(_) | ComplianceSetting::DropRetained { .. } => Kind::RemoveList,
                 ComplianceSetting::Limit { .. } => Kind::Limit,
+                ComplianceSetting::Overdraft { .. } => Kind::RaiseOverdraft,
                 ComplianceSetting::ClearHit { .. } | ComplianceSetting::ReopenHit { .. } => Kind::ClearHit,
                 ComplianceSetting::Unfreeze { .. } | ComplianceSetting::NarrowFreeze { .. } => Kind::Unfreeze,
                 ComplianceSetting::UnfreezeCustomer { .. } => Kind::UnfreezeCustomer,

@@ -53,6 +53,7 @@ pub enum Carrier {
     Freezes,
     Customers,
     Limits,
+    Overdrafts,
     Monitoring,
     Periods,
     Privacy,
@@ -79,6 +80,7 @@ impl Carrier {
             Self::Freezes => "A freeze stays; lifting or narrowing an earlier one is undone",
             Self::Customers => "Turning it on stays; turning it off is undone",
             Self::Limits => "The lower caps stay",
+            Self::Overdrafts => "The lower limit stays; debits under a higher one are replayed",
             Self::Monitoring => "Monitoring stays on; changed rules are undone",
             Self::Periods => {
                 "A close stays, with its chart, settings and rates; later changes of those are undone"

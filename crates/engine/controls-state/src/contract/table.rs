@@ -144,6 +144,10 @@ contracts! {
         Carried(Customers), Replicated, Always, None, None;
     Limit "Set or remove a limit":
         Carried(Limits), Replicated, Always, None, Ledger;
+    RaiseOverdraft "Raise an overdraft limit":
+        Carried(Overdrafts), Replicated, Always, None, Account;
+    LowerOverdraft "Lower an overdraft limit":
+        Carried(Overdrafts), Replicated, Never(RESTRICTS), None, Account;
     MonitoringRules "Set the monitoring rules":
         Carried(Monitoring), Replicated, Always, None, None;
     ChartOfAccounts "Set the chart of accounts":

@@ -89,6 +89,10 @@ pub enum Restriction {
         reason: String,
     },
     Period(Box<CarriedPeriod>),
+    Overdraft {
+        account: u128,
+        overdraft: crate::compliance::Overdraft,
+    },
 }
 
 impl Restriction {
@@ -100,6 +104,7 @@ impl Restriction {
                 crate::REVIEWS_SINCE
             }
             Self::Period(_) => crate::compliance::ACCOUNTING_SINCE,
+            Self::Overdraft { .. } => ledger::OVERDRAFTS_SINCE,
             Self::CustomerFreeze { .. } => ledger::PARTIES_SINCE,
             Self::ComplianceCase(case) if !case.frozen_customers.is_empty() => ledger::PARTIES_SINCE,
             Self::Setting(setting) => setting.first_rules_version().max(ledger::RECOVERY_SINCE),

@@ -277,7 +277,7 @@ impl Controls {
                     owner: *owner,
                     reason: reason.clone(),
                 };
-                self.outdate_unfreezing(now, &freeze);
+                self.outdate_relaxing(now, &freeze);
                 self.compliance.apply(ordered.at, ordered.by, last_case, &freeze);
             }
             Restriction::List { list, salt } => {
@@ -312,9 +312,13 @@ impl Controls {
                     reason: order.reason.clone(),
                     amount: order.amount,
                 };
-                self.outdate_unfreezing(now, &freeze);
+                self.outdate_relaxing(now, &freeze);
                 self.compliance
                     .apply(order.ordered.at, order.ordered.by, last_case, &freeze);
+            }
+            Restriction::Overdraft { account, overdraft } => {
+                self.outdate_proposals(now, &crate::compliance::overdraft_item(*account));
+                self.compliance.carry_overdraft(*account, *overdraft);
             }
             Restriction::Period(carried) => {
                 self.compliance.carry_period(now.0, carried);

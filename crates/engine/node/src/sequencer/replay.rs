@@ -182,12 +182,16 @@ impl<A: Archive> Sequencer<A> {
 
     /// A restore can undo the clearance that released a waiting payment, which must not follow a confirmation of that case.
     fn pays_confirmed_hit(&self, effect: &Effect) -> Result<bool, NodeError> {
+        let unpaid = TransferFlags::PENDING | TransferFlags::VOID_PENDING_TRANSFER;
         let (transfers, unpaid) = match effect {
-            Effect::Transfers { chain, .. } => (&chain.events[..], TransferFlags::SCHEDULED),
-            Effect::Executed(transfer) => (std::slice::from_ref(transfer), TransferFlags::empty()),
+            // The case would not block the renewal of a hold.
+            Effect::Transfers { chain, .. } if super::screening::renewals(chain).next().is_some() => {
+                (&chain.events[..], TransferFlags::PENDING)
+            }
+            Effect::Transfers { chain, .. } => (&chain.events[..], unpaid | TransferFlags::SCHEDULED),
+            Effect::Executed(transfer) => (std::slice::from_ref(transfer), unpaid),
             _ => return Ok(false),
         };
-        let unpaid = unpaid | TransferFlags::PENDING | TransferFlags::VOID_PENDING_TRANSFER;
         let is_confirmed = |id| self.state.controls().is_blocked_by_confirmed_case(id);
         for transfer in transfers.iter().filter(|it| !it.flags.intersects(unpaid)) {
             if (is_confirmed(transfer.id) || is_confirmed(transfer.pending_id))

@@ -6,6 +6,7 @@ use crate::{NodeError, Screened, SubmitError, first_to_pay};
 use controls::compliance::{ComplianceAction, Finding, Target};
 use controls::contract::PersonalData;
 use controls::{Action, Content};
+use ledger::envelope::Renewal;
 use ledger::{AccountId, Archive, CommandBody, Events, TimestampNs, Transfer, TransferFlags, TransferId};
 use state::Command;
 
@@ -16,6 +17,13 @@ pub(super) struct Hits {
     pub payments: Vec<Finding>,
     /// Journaled directly after the request, which may create the accounts that they freeze.
     pub holders: Vec<Finding>,
+}
+
+/// The holds of a request that continue others.
+pub(super) fn renewals(request: &Events<Transfer>) -> impl Iterator<Item = &Transfer> {
+    let marked = request.metadata.iter();
+    let marked = marked.filter(|it| Renewal::of(Some(&it.sealed)).is_some());
+    marked.filter_map(|it| request.events.get(it.index as usize))
 }
 
 impl<A: Archive> Sequencer<A> {
@@ -31,13 +39,13 @@ impl<A: Archive> Sequencer<A> {
             return Ok(Ok(Hits::default()));
         }
         let transfers = self.transfers_of(command);
-        for transfer in transfers
-            .iter()
-            .filter(|(it, _)| self.awaits_rescreen(&it.events))
-            .flat_map(|(it, _)| &it.events)
-        {
-            if transfer.flags.contains(TransferFlags::POST_PENDING_TRANSFER) && self.is_unused(transfer.id)? {
-                return Ok(Err(SubmitError::ScreeningUnavailable));
+        if let Some((request, _)) = transfers.filter(|(it, _)| self.awaits_rescreen(&it.events)) {
+            let is_post = |it: &&Transfer| it.flags.contains(TransferFlags::POST_PENDING_TRANSFER);
+            // The rescreen would block the previous hold instead of its renewal.
+            for transfer in request.events.iter().filter(is_post).chain(renewals(request)) {
+                if self.is_unused(transfer.id)? {
+                    return Ok(Err(SubmitError::ScreeningUnavailable));
+                }
             }
         }
         let findings = match screened {

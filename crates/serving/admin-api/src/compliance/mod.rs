@@ -1,4 +1,4 @@
-//! Handlers for sanctions screening, limits, freezes, transaction monitoring, their cases, reconciliation, closed
+//! Handlers for sanctions screening, limits, overdrafts, freezes, transaction monitoring, their cases, reconciliation, closed
 //! periods and the controls report.
 
 pub(crate) mod cases;
@@ -8,6 +8,7 @@ pub(crate) mod customers;
 pub(crate) mod freezes;
 pub(crate) mod limits;
 pub(crate) mod monitoring;
+pub(crate) mod overdrafts;
 pub(crate) mod periods;
 pub(crate) mod reconciliation;
 pub(crate) mod report;

@@ -162,6 +162,25 @@ pub(super) fn posting_fields() -> Vec<Field> {
     ]
 }
 
+pub(super) fn new_posting_schema() -> Value {
+    let mut required = posting_fields();
+    let optional = vec![
+        ("account_id", id("The account.")),
+        (
+            "account_number",
+            text("The account's IBAN or other number, in place of `account_id`."),
+        ),
+        required.remove(0),
+        (
+            "currency",
+            text("The code of the ledger's currency, such as EUR, in place of `ledger`."),
+        ),
+    ];
+    let description = "One debit or credit of a new transaction. It needs `account_id` or `account_number`. It needs `ledger` \
+        or `currency`, unless the transaction has a `currency`.";
+    request_schema(description, required, optional)
+}
+
 pub(super) fn query_schemas() -> Vec<Field> {
     // The schema name `Uint128` is kept for compatibility with generated clients.
     let ids = request_array_of("Uint128", "The ids.");

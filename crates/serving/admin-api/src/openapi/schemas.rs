@@ -11,7 +11,8 @@ use crate::openapi::fields::{
 };
 use crate::openapi::node_schemas::node_schemas;
 use crate::openapi::request_schemas::{
-    METADATA_DESCRIPTION, new_event_schemas, own_reference, posting_fields, query_schemas, user_data_fields,
+    METADATA_DESCRIPTION, new_event_schemas, new_posting_schema, own_reference, posting_fields,
+    query_schemas, user_data_fields,
 };
 use api_types::payments::PAYMENT_STATES;
 use ledger::{CancelTransferResult, CreateAccountResult, CreateTransferResult, DescribeLedgerResult};
@@ -141,6 +142,18 @@ fn account_schemas() -> Vec<Field> {
                     ("name", text("The account's name, if it has one.")),
                     ("aliases", string_array("Further search terms, if it has any.")),
                     ("account_number", text("The number that it was given, if any.")),
+                    (
+                        "overdraft_limit",
+                        uint128(
+                            "How far its debits and holds may exceed its posted credits. Absent if it has no overdraft.",
+                        ),
+                    ),
+                    (
+                        "available_with_overdraft",
+                        int129(
+                            "`available` plus `overdraft_limit`: what the account can still pay. Absent if it has no overdraft.",
+                        ),
+                    ),
                 ],
             ),
         ),
@@ -268,6 +281,12 @@ fn transfer_schemas() -> Vec<Field> {
                         ("hold", reference("HoldStatus")),
                         ("refunds", reference("RefundStatus")),
                         ("refund_of", uint128("The transfer that this one refunds.")),
+                        (
+                            "renewal_of",
+                            uint128(
+                                "For a hold that continues another after a capture with `final: false` or an adjustment: the first hold.",
+                            ),
+                        ),
                         (
                             "transaction_id",
                             uint128(
@@ -482,6 +501,10 @@ fn transaction_schemas() -> Vec<Field> {
         ("metadata", any_object(METADATA_DESCRIPTION)),
         own_reference(),
         (
+            "currency",
+            text("The currency code for the postings that have neither `ledger` nor `currency`."),
+        ),
+        (
             "pending",
             json!({ "type": "boolean", "description": "Whether to hold the amounts until the transaction is captured or voided." }),
         ),
@@ -528,7 +551,7 @@ fn transaction_schemas() -> Vec<Field> {
             "postings",
             array_of(
                 "Posting",
-                "The debits and credits, summed by account and side. A capture omits what it only released.",
+                "The debits and credits, summed by account and side. A capture omits what it only released or kept.",
             ),
         ),
         (
@@ -539,6 +562,20 @@ fn transaction_schemas() -> Vec<Field> {
             ),
         ),
     ];
+    let state = (
+        "state",
+        string_enum(
+            &PAYMENT_STATES,
+            "`held` while any transfer is reserved. `refunded` once all that was posted has been refunded.",
+        ),
+    );
+    let totals = (
+        "totals",
+        array_of(
+            "TransactionTotals",
+            "What has become of its amounts, for each ledger.",
+        ),
+    );
     vec![
         (
             "Posting",
@@ -548,12 +585,16 @@ fn transaction_schemas() -> Vec<Field> {
                 vec![],
             ),
         ),
+        ("NewPosting", new_posting_schema()),
         (
             "CreateTransaction",
             request_schema(
                 "A transaction between any number of accounts. Debits must equal credits in every ledger.",
                 vec![
-                    ("postings", request_array_of("Posting", "The debits and credits.")),
+                    (
+                        "postings",
+                        request_array_of("NewPosting", "The debits and credits."),
+                    ),
                     (
                         "code",
                         code("A user-defined transaction category; must not be 0."),
@@ -599,23 +640,34 @@ fn transaction_schemas() -> Vec<Field> {
                 "A committed transaction.",
                 join_fields(stored_fields, user_data_fields(uint128)),
                 vec![
-                    (
-                        "state",
-                        string_enum(
-                            &PAYMENT_STATES,
-                            "`held` while any transfer is reserved. `refunded` once all that was posted has been refunded.",
-                        ),
-                    ),
-                    (
-                        "totals",
-                        array_of(
-                            "TransactionTotals",
-                            "What has become of its amounts, for each ledger.",
-                        ),
-                    ),
+                    state.clone(),
+                    totals.clone(),
                     ("metadata", any_object(METADATA_DESCRIPTION)),
                     metadata_withheld(),
                 ],
+            ),
+        ),
+        (
+            "TransactionUpdate",
+            response_schema(
+                "A transaction directly after a change.",
+                vec![
+                    (
+                        "id",
+                        uint128("The id of the transaction that was booked or held."),
+                    ),
+                    ("code", code("The user-defined transaction category.")),
+                    state,
+                    totals,
+                    (
+                        "postings",
+                        array_of(
+                            "Posting",
+                            "The debits and credits, as they were first booked or held.",
+                        ),
+                    ),
+                ],
+                vec![own_reference(), ("metadata", any_object(METADATA_DESCRIPTION))],
             ),
         ),
     ]

@@ -152,6 +152,8 @@ fn operations_declare_their_permission_and_audit_flag() {
 const OPERATION_IDS: &[&str] = &[
     "activateRules",
     "addShard",
+    "adjustTransaction",
+    "adjustTransfer",
     "adoptAccountKeys",
     "approveProposal",
     "beginOwnFactor",
@@ -163,6 +165,7 @@ const OPERATION_IDS: &[&str] = &[
     "cancelErasure",
     "cancelTransfers",
     "captureTransaction",
+    "captureTransfer",
     "changeActor",
     "closeCase",
     "closePeriod",
@@ -358,6 +361,7 @@ const OPERATION_IDS: &[&str] = &[
     "updateWebhook",
     "uploadPaymentFile",
     "voidTransaction",
+    "voidTransfer",
     "waiveReplay",
 ];
 
@@ -383,7 +387,7 @@ fn hand_written_request_schemas_match_their_parsers() {
         ("NewAccount", &ACCOUNT_FIELDS),
         ("NewTransfer", &TRANSFER_FIELDS),
         ("CreateTransaction", &TRANSACTION_FIELDS),
-        ("Posting", &POSTING_FIELDS),
+        ("NewPosting", &POSTING_FIELDS),
         ("QueryAccounts", &QUERY_FIELDS),
         ("QueryTransfers", &QUERY_FIELDS),
         ("DescribeLedger", &DESCRIPTION_FIELDS),

@@ -5,6 +5,7 @@ pub mod customers;
 pub mod freezes;
 pub mod limits;
 pub mod monitoring;
+pub mod overdrafts;
 pub mod periods;
 pub mod reconciliation;
 pub mod screening;

@@ -3,6 +3,7 @@
 use crate::error::ApiError;
 use crate::views;
 use api_types::recovery::HistoryGap;
+use api_types::transactions::TransactionUpdate;
 use api_types::values::{Decimal, Uint64};
 use auth::{EventSubject, PaymentOutcome, UploadStatus};
 use controls::recovery::Gap;
@@ -47,6 +48,9 @@ struct EventData {
     /// The transfer or expiry, with the totals of its accounts after it.
     #[serde(skip_serializing_if = "Option::is_none")]
     transfer: Option<TransferJson>,
+    /// The whole transaction after the change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transaction: Option<TransactionJson>,
     /// The scheduled transfer that failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     transfer_id: Option<Decimal>,
@@ -87,23 +91,30 @@ struct EventData {
     gap: Option<HistoryGap>,
 }
 
-/// A rendered transfer, whose schema is written by hand.
-#[derive(Serialize)]
-struct TransferJson(Box<RawValue>);
+/// Wraps a value whose schema is written by hand under this name.
+macro_rules! with_named_schema {
+    ($wrapper:ident($value:ty), $name:literal) => {
+        #[derive(Serialize)]
+        struct $wrapper($value);
 
-impl JsonSchema for TransferJson {
-    fn inline_schema() -> bool {
-        true
-    }
+        impl JsonSchema for $wrapper {
+            fn inline_schema() -> bool {
+                true
+            }
 
-    fn schema_name() -> std::borrow::Cow<'static, str> {
-        "TransferJson".into()
-    }
+            fn schema_name() -> std::borrow::Cow<'static, str> {
+                stringify!($wrapper).into()
+            }
 
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "$ref": "#/components/schemas/StoredTransfer" })
-    }
+            fn json_schema(_: &mut SchemaGenerator) -> Schema {
+                json_schema!({ "$ref": concat!("#/components/schemas/", $name) })
+            }
+        }
+    };
 }
+
+with_named_schema!(TransferJson(Box<RawValue>), "StoredTransfer");
+with_named_schema!(TransactionJson(TransactionUpdate), "TransactionUpdate");
 
 fn raw_json(value: &impl Serialize) -> Box<RawValue> {
     to_raw_value(value).expect("a view serializes to JSON")
@@ -116,6 +127,9 @@ impl Event {
         match event.subject {
             EventSubject::Transfer(it) => {
                 data.transfer = Some(TransferJson(raw_json(&views::transfer(*it)?)))
+            }
+            EventSubject::Order(order) => {
+                data.transaction = Some(TransactionJson(views::transaction_update(*order)?))
             }
             EventSubject::FailedTransfer(failed) => {
                 data.transfer_id = Some(Decimal(failed.transfer.id.0));
@@ -137,8 +151,14 @@ impl Event {
             shard,
             at: event.timestamp,
         });
+        // An order's event has the time of the transfer that caused it.
+        let suffix = if data.transaction.is_some() {
+            "_transaction"
+        } else {
+            ""
+        };
         Ok(Self {
-            id: format!("evt_{}_{}", origin.shard.0, origin.at.0),
+            id: format!("evt_{}_{}{suffix}", origin.shard.0, origin.at.0),
             kind: event.kind.to_owned(),
             timestamp: rfc_3339(event.timestamp),
             cursor: event.cursor.to_string(),

@@ -226,7 +226,7 @@ async fn create_transaction(
         ))
         .await?;
     }
-    let (legs, text) = legs_and_text(&state, &parsed)?;
+    let (legs, text) = legs_and_text(&state, &call, &mut parsed).await?;
     let reply = state
         .gateway
         .create_transaction(call.auth_request(), parsed.head.id, &legs, &text, key.as_ref())

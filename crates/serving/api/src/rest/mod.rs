@@ -9,6 +9,7 @@ pub mod body;
 pub mod deserializer;
 pub mod endpoint;
 mod events;
+mod holds;
 pub mod input;
 mod items;
 pub mod params;
@@ -33,6 +34,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         batches::endpoints(),
         transfers::endpoints(),
         transactions::endpoints(),
+        holds::endpoints(),
         accounts::endpoints(),
         account_numbers::endpoints(),
         payments::endpoints(),

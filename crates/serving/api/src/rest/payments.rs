@@ -55,7 +55,10 @@ pub(super) fn details_view(details: TransferDetails) -> Result<impl Serialize, A
     let transfer = details.transfer.transfer;
     Ok(Details {
         transfer: views::transfer(details.transfer)?,
-        hold: details.hold.map(|state| hold_status(&transfer, &state)),
+        hold: details.hold.map(|state| HoldStatus {
+            renewed_by: details.renewal.map(|it| Decimal(it.transfer.id.0)),
+            ..hold_status(&transfer, &state)
+        }),
         refunds: details.refunds.map(|refunds| RefundStatus {
             refunded: Decimal(refunds.total.0),
             refundable: Decimal(transfer.amount.0 - refunds.total.0),

@@ -5,7 +5,7 @@ use crate::rest::body::{Path, Value, parse, without_nulls};
 use crate::service::page::{self, Kind, LIMIT_DEFAULT};
 use crate::service::reference::check_reference;
 use crate::service::time;
-use auth::PaymentText;
+use auth::{PaymentText, PostingNames};
 use ledger::{
     Account, AccountFlags, AccountId, Amount, Balances, Code, EVENTS_PER_REQUEST_MAX, LedgerDescription,
     LedgerId, Posting, Side, TimestampNs, TransactionHead, Transfer, TransferFlags, TransferId,
@@ -50,9 +50,10 @@ pub const TRANSFER_FIELDS: [&str; 16] = [
 ];
 
 /// Fields of a transaction.
-pub const TRANSACTION_FIELDS: [&str; 12] = [
+pub const TRANSACTION_FIELDS: [&str; 13] = [
     "id",
     "postings",
+    "currency",
     "code",
     "user_data_128",
     "user_data_64",
@@ -66,7 +67,14 @@ pub const TRANSACTION_FIELDS: [&str; 12] = [
 ];
 
 /// Fields of a posting.
-pub const POSTING_FIELDS: [&str; 4] = ["account_id", "ledger", "side", "amount"];
+pub const POSTING_FIELDS: [&str; 6] = [
+    "account_id",
+    "account_number",
+    "ledger",
+    "currency",
+    "side",
+    "amount",
+];
 
 /// Fields of a query.
 pub const QUERY_FIELDS: [&str; 10] = [
@@ -104,7 +112,9 @@ pub struct ParsedTransaction {
     /// `id` is 0 if the request has none.
     pub head: TransactionHead,
     pub has_id: bool,
+    /// An account or a ledger that is given by name is still 0.
     pub postings: Vec<Posting>,
+    pub names: Vec<PostingNames>,
     pub metadata: Option<String>,
     pub reference: Option<String>,
     /// Set if the transaction is a hold: the seconds until it expires, or 0 for never.
@@ -420,11 +430,13 @@ pub fn parse_transaction(body: &[u8]) -> Result<ParsedTransaction, ApiError> {
     if elements.is_empty() || elements.len() > EVENTS_PER_REQUEST_MAX {
         return Err(path.invalid("must have from 1 to 8190 items"));
     }
-    let postings = elements
-        .into_iter()
-        .enumerate()
-        .map(|(index, element)| parse_posting(element, Path::Index(&path, index)))
-        .collect::<Result<_, _>>()?;
+    let default_currency = fields.text("currency")?;
+    let (mut postings, mut names) = (Vec::with_capacity(elements.len()), Vec::new());
+    for (index, element) in elements.into_iter().enumerate() {
+        let posting = FieldReader::new(element, Path::Index(&path, index), &POSTING_FIELDS)?;
+        names.extend(posting_names(&posting, index, default_currency.as_deref())?);
+        postings.push(parse_posting(&posting)?);
+    }
     let metadata = fields
         .value("metadata")
         .map(|(value, path)| value.metadata(&path))
@@ -439,6 +451,7 @@ pub fn parse_transaction(body: &[u8]) -> Result<ParsedTransaction, ApiError> {
         },
         has_id: fields.value("id").is_some(),
         postings,
+        names,
         metadata,
         reference: fields.reference()?,
         hold_timeout: fields.hold_timeout()?,
@@ -447,11 +460,47 @@ pub fn parse_transaction(body: &[u8]) -> Result<ParsedTransaction, ApiError> {
     })
 }
 
-fn parse_posting(value: Value<'_>, path: Path<'_>) -> Result<Posting, ApiError> {
-    let fields = FieldReader::new(value, path, &POSTING_FIELDS)?;
-    for name in POSTING_FIELDS {
-        fields.required(name)?;
+type PostingReader<'a, 'p> = FieldReader<'a, 'p, { POSTING_FIELDS.len() }>;
+
+/// `None` for a posting that has an account id and a ledger.
+fn posting_names(
+    fields: &PostingReader<'_, '_>,
+    index: usize,
+    default_currency: Option<&str>,
+) -> Result<Option<PostingNames>, ApiError> {
+    for (field, name, has_default) in [
+        ("account_id", "account_number", false),
+        ("ledger", "currency", default_currency.is_some()),
+    ] {
+        match (fields.value(field), fields.value(name)) {
+            (Some(_), Some((_, path))) => {
+                return Err(path.invalid(format!("cannot be combined with `{field}`")));
+            }
+            (None, None) if !has_default => {
+                return Err(
+                    Path::Key(&fields.path, field).invalid(format!("is missing; give it, or `{name}`"))
+                );
+            }
+            _ => {}
+        }
     }
+    let currency = match (fields.text("currency")?, fields.value("ledger")) {
+        (Some(own), _) => Some((own, format!("/postings/{index}/currency"))),
+        (None, None) => default_currency.map(|it| (it.to_owned(), "/currency".to_owned())),
+        (None, Some(_)) => None,
+    };
+    let account_number = fields.text("account_number")?;
+    Ok(
+        (account_number.is_some() || currency.is_some()).then_some(PostingNames {
+            index,
+            account_number,
+            currency,
+        }),
+    )
+}
+
+fn parse_posting(fields: &PostingReader<'_, '_>) -> Result<Posting, ApiError> {
+    fields.required("amount")?;
     let (side, path) = fields.required("side")?;
     let side = match &*side.string(&path)? {
         "debit" => Side::Debit,
@@ -462,9 +511,7 @@ fn parse_posting(value: Value<'_>, path: Path<'_>) -> Result<Posting, ApiError> 
         account: AccountId(fields.id("account_id")?),
         ledger: LedgerId(fields.small_integer("ledger", u32::MAX)?),
         side,
-        amount: fields
-            .optional_amount()?
-            .expect("required fields were checked above"),
+        amount: fields.optional_amount()?.expect("the amount was checked above"),
     })
 }
 

@@ -1,4 +1,4 @@
-//! Handlers that capture, void, refund or reverse a whole transaction. Each books a transaction of its own, and the
+//! Handlers that refund or reverse a whole transaction. Each books a transaction of its own, and the
 //! HTTP status says whether it did.
 
 use crate::error::ApiError;
@@ -13,15 +13,11 @@ use crate::rest::requests::ParsedTransaction;
 use crate::rest::transfers::{BOOKED, FollowUpCall, follow_up_response};
 use crate::service::call::Call;
 use crate::service::state::{ApiState, split_transaction};
-use api_types::transactions::{
-    AccountAmount, CaptureTransaction, RefundTransaction, TransferAmount, VoidTransaction,
-};
+use api_types::transactions::{AccountAmount, RefundTransaction, TransferAmount};
 use api_types::transfers::{Booking, CreateReversal};
 use api_types::values::MinorUnits;
-use auth::{KeyScope, PaymentText, Permission, Portion, action};
+use auth::{KeyScope, NamedAccount, PaymentText, Permission, Portion, action};
 use ledger::{AccountId, Amount, Transfer, TransferFlags, TransferId};
-
-const RELEASED: (u16, &str) = (201, "This request released the money.");
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
@@ -31,16 +27,6 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
             .rest(RestBinding::new("POST", "/v1/transactions/{id}/reversal")
                 .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransactionId", "IdempotencyKey"]).books(&[BOOKED]))
             .handler(reverse_transaction),
-        Operation::new(Writer, Permission::Post, "captureTransaction", "Atomically post all or part of a held transaction, and release the rest.")
-            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
-            .rest(RestBinding::new("POST", "/v1/transactions/{id}/capture")
-                .parameters(&["TransactionId", "IdempotencyKey"]).books(&[BOOKED]))
-            .handler(capture_transaction),
-        Operation::new(Writer, Permission::Post, "voidTransaction", "Atomically release a held transaction.")
-            .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
-            .rest(RestBinding::new("POST", "/v1/transactions/{id}/void")
-                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransactionId", "IdempotencyKey"]).books(&[RELEASED]))
-            .handler(void_transaction),
         Operation::new(Writer, Permission::Post, "refundTransaction", "Atomically refund part of a transaction: one amount, or one for each account or transfer.")
             .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
             .rest(RestBinding::new("POST", "/v1/transactions/{id}/refunds")
@@ -50,10 +36,17 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
 }
 
 /// The linked transfers or holds of a new transaction, and its text.
-pub(super) fn legs_and_text(
+pub(super) async fn legs_and_text(
     state: &ApiState,
-    parsed: &ParsedTransaction,
+    call: &Call,
+    parsed: &mut ParsedTransaction,
 ) -> Result<(Vec<Transfer>, PaymentText), ApiError> {
+    if !parsed.names.is_empty() {
+        state
+            .gateway
+            .resolve_postings(call.auth_request(), &mut parsed.postings, &parsed.names)
+            .await?;
+    }
     let mut legs = split_transaction(&state.gateway, &parsed.head, &parsed.postings)?;
     if let Some(timeout) = parsed.hold_timeout {
         for leg in &mut legs {
@@ -68,71 +61,53 @@ pub(super) fn legs_and_text(
     Ok((legs, text))
 }
 
-fn portion(
-    amount: Option<MinorUnits>,
-    accounts: Option<Vec<AccountAmount>>,
-    transfers: Option<Vec<TransferAmount>>,
-) -> Result<Portion, ApiError> {
-    let by_account = |it: AccountAmount| (AccountId(it.account_id.0), Amount(it.amount.0));
-    let by_leg = |it: TransferAmount| (TransferId(it.transfer_id.0), Amount(it.amount.0));
-    match (amount, accounts, transfers) {
-        (None, None, None) => Ok(Portion::All),
-        (Some(amount), None, None) => Ok(Portion::Total(Amount(amount.0))),
-        (None, Some(listed), None) => Ok(Portion::Accounts(listed.into_iter().map(by_account).collect())),
-        (None, None, Some(listed)) => Ok(Portion::Legs(listed.into_iter().map(by_leg).collect())),
-        (amount, ..) => {
-            let field = if amount.is_some() { "amount" } else { "accounts" };
-            let detail = "must be the only one of `amount`, `accounts` and `transfers`";
-            Err(BodyPath::Key(&BodyPath::Root, field).invalid(detail))
+impl FollowUpCall<'_> {
+    pub(super) async fn portion(
+        &self,
+        amount: Option<MinorUnits>,
+        accounts: Option<Vec<AccountAmount>>,
+        transfers: Option<Vec<TransferAmount>>,
+    ) -> Result<Portion, ApiError> {
+        let by_leg = |it: TransferAmount| (TransferId(it.transfer_id.0), Amount(it.amount.0));
+        match (amount, accounts, transfers) {
+            (None, None, None) => Ok(Portion::All),
+            (Some(amount), None, None) => Ok(Portion::Total(Amount(amount.0))),
+            (None, Some(listed), None) => self.portion_by_account(listed).await,
+            (None, None, Some(listed)) => Ok(Portion::Legs(listed.into_iter().map(by_leg).collect())),
+            (amount, ..) => {
+                let field = if amount.is_some() { "amount" } else { "accounts" };
+                let detail = "must be the only one of `amount`, `accounts` and `transfers`";
+                Err(BodyPath::Key(&BodyPath::Root, field).invalid(detail))
+            }
         }
     }
-}
 
-async fn capture_transaction(
-    state: ApiState,
-    call: Call,
-    mut input: Input<CaptureTransaction>,
-) -> RestResult<Booking> {
-    let original = params::path_id(&input.path_value)?;
-    let body = input.read(&state, &call).await?.parse_with_nulls()?;
-    let portion = portion(body.amount, body.accounts, body.transfers)?;
-    let origin = FollowUpCall {
-        state: &state,
-        call: &call,
-        headers: &input.headers,
-        original,
-    };
-    let capture = origin
-        .follow_up(KeyScope::CaptureOrVoid, body.id, body.metadata)
-        .await?;
-    let result = state
-        .gateway
-        .capture_transaction(call.auth_request(), original, &portion, &capture)
-        .await?;
-    follow_up_response(capture.id, &result)
-}
-
-async fn void_transaction(
-    state: ApiState,
-    call: Call,
-    mut input: Input<VoidTransaction>,
-) -> RestResult<Booking> {
-    let original = params::path_id(&input.path_value)?;
-    let body = input.read(&state, &call).await?.parse_with_nulls()?;
-    let origin = FollowUpCall {
-        state: &state,
-        call: &call,
-        headers: &input.headers,
-        original,
-    };
-    let void = origin
-        .follow_up(KeyScope::CaptureOrVoid, body.id, body.metadata)
-        .await?;
-    let result = state
-        .gateway
-        .void_transaction(call.auth_request(), original, &void)
-        .await?;
-    follow_up_response(void.id, &result)
+    async fn portion_by_account(&self, listed: Vec<AccountAmount>) -> Result<Portion, ApiError> {
+        let list = BodyPath::Key(&BodyPath::Root, "accounts");
+        let mut numbers = Vec::new();
+        for (index, item) in listed.iter().enumerate() {
+            if item.account_id.is_some() == item.account_number.is_some() {
+                return Err(BodyPath::Index(&list, index)
+                    .invalid("must have either `account_id` or `account_number`"));
+            }
+            let pointer = || format!("/accounts/{index}/account_number");
+            numbers.extend(item.account_number.as_ref().map(|it| (it.0.clone(), pointer())));
+        }
+        let mut numbered = self
+            .state
+            .gateway
+            .resolve_numbers(self.call.auth_request(), numbers)
+            .await?
+            .into_iter();
+        let named = listed.into_iter().map(|item| {
+            let by_id = item.account_id.map(|id| NamedAccount::Id(AccountId(id.0)));
+            Some((by_id.or_else(|| numbered.next())?, Amount(item.amount.0)))
+        });
+        named
+            .collect::<Option<_>>()
+            .map(Portion::Accounts)
+            .ok_or(ApiError::Internal)
+    }
 }
 
 async fn refund_transaction(
@@ -142,13 +117,13 @@ async fn refund_transaction(
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
     let body = input.read(&state, &call).await?.parse_with_nulls()?;
-    let portion = portion(body.amount, body.accounts, body.transfers)?;
     let origin = FollowUpCall {
         state: &state,
         call: &call,
         headers: &input.headers,
         original,
     };
+    let portion = origin.portion(body.amount, body.accounts, body.transfers).await?;
     let refund = origin.follow_up(KeyScope::Refund, body.id, body.metadata).await?;
     let result = state
         .gateway

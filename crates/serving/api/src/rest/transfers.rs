@@ -153,7 +153,7 @@ pub(super) async fn repeated_hold_state(
     for hold in holds {
         let found = state
             .gateway
-            .repeated_hold_state(call.auth_request(), hold.id)
+            .repeated_hold_state(call.auth_request(), hold)
             .await?;
         names.insert(match found {
             Some(found) => hold_status(hold, &found).state,
@@ -219,22 +219,33 @@ impl FollowUpCall<'_> {
 
 /// `id` is that of the one new transfer, or of the transaction that the new transfers form.
 pub(super) fn follow_up_response(id: u128, chain: &TransactionResult) -> RestResult<Booking> {
+    let own_transfer = chain.transfers.iter().find(|transfer| transfer.id.0 == id);
+    response_with_amount(id, chain, own_transfer.map(|it| it.amount.0))
+}
+
+/// The refunds of one transfer have the same accounts, so their sum is meaningful.
+fn refund_response(id: u128, chain: &TransactionResult) -> RestResult<Booking> {
+    let amounts = chain.transfers.iter().map(|it| it.amount.0);
+    response_with_amount(id, chain, Some(amounts.fold(0, u128::saturating_add)))
+}
+
+fn response_with_amount(id: u128, chain: &TransactionResult, amount: Option<u128>) -> RestResult<Booking> {
     let reply_at = |index| chain.results.iter().nth(index).ok_or(ApiError::Internal);
     if let TransactionOutcome::Refused { index, result } = chain.outcome {
         return Err(rejection(result, reply_at(index)?));
     }
-    let own_transfer = chain.transfers.iter().find(|transfer| transfer.id.0 == id);
-    let is_void = |leg: &Transfer| leg.flags.contains(TransferFlags::VOID_PENDING_TRANSFER);
-    let status = match chain.transfers.iter().all(is_void) {
-        true => "released",
-        false => "booked",
+    let is_hold = |leg: &Transfer| leg.flags.contains(TransferFlags::PENDING);
+    let status = match &chain.transfers {
+        legs if legs.iter().any(records::is_refundable) => "booked",
+        legs if legs.iter().any(is_hold) => "held",
+        _ => "released",
     };
     booking_response(&Booking {
         id: Decimal(id),
         status: status.to_owned(),
         timestamp: decimal64(reply_at(0)?.0.timestamp.0),
         repeated: chain.outcome == TransactionOutcome::AlreadyCommitted,
-        amount: own_transfer.map(|transfer| Decimal(transfer.amount.0)),
+        amount: amount.map(Decimal),
         hold_state: None,
     })
 }
@@ -256,7 +267,7 @@ async fn refund_transfer(state: ApiState, call: Call, mut input: Input<CreateRef
         .gateway
         .refund_transfer(call.auth_request(), original, Some(Amount(amount.0)), &refund)
         .await?;
-    follow_up_response(refund.id, &result)
+    refund_response(refund.id, &result)
 }
 
 async fn reverse_transfer(
@@ -275,15 +286,18 @@ async fn reverse_transfer(
     };
     let reversal = origin.reversal(body).await?;
     let (gateway, request) = (&state.gateway, call.auth_request());
-    let result = match is_whole {
-        Some(true) => gateway.reverse_chain(request, original, &reversal).await?,
-        _ => {
-            gateway
+    match is_whole {
+        Some(true) => follow_up_response(
+            reversal.id,
+            &gateway.reverse_chain(request, original, &reversal).await?,
+        ),
+        _ => refund_response(
+            reversal.id,
+            &gateway
                 .refund_transfer(request, original, None, &reversal)
-                .await?
-        }
-    };
-    follow_up_response(reversal.id, &result)
+                .await?,
+        ),
+    }
 }
 
 /// An id that no transfer has, for a preview that names none.
@@ -327,7 +341,7 @@ async fn preview_transaction(
         ))
         .await?;
     }
-    let (legs, text) = legs_and_text(&state, &parsed)?;
+    let (legs, text) = legs_and_text(&state, &call, &mut parsed).await?;
     let preview = state
         .gateway
         .preview_transaction(call.auth_request(), parsed.head.id, legs, &text)
@@ -368,6 +382,7 @@ pub(super) fn hold_status(hold: &Transfer, state: &HoldState) -> HoldStatus {
         posted_amount: resolution
             .filter(|_| state == "posted")
             .map(|row| Decimal(row.amount.0)),
+        renewed_by: None,
     }
 }
 

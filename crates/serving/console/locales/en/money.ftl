@@ -12,6 +12,7 @@ open-account = Open an account
 newest-first = Newest first
 balance = Balance
 available = Available
+available-with-overdraft = Available with the overdraft
 units-of-ledger = units (ledger { $ledger })
 search-results = Search results
 search-empty = Nothing matches.

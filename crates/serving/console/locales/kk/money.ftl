@@ -12,6 +12,7 @@ open-account = Шот ашу
 newest-first = Алдымен жаңалары
 balance = Қалдық
 available = Қолжетімді
+available-with-overdraft = Овердрафтпен қолжетімді
 units-of-ledger = бірлік ({ $ledger }-тізілім)
 search-results = Іздеу нәтижелері
 search-empty = Ештеңе табылмады.

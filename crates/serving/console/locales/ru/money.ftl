@@ -12,6 +12,7 @@ open-account = Открыть счёт
 newest-first = Сначала новые
 balance = Остаток
 available = Доступно
+available-with-overdraft = Доступно с овердрафтом
 units-of-ledger = ед. (реестр { $ledger })
 search-results = Результаты поиска
 search-empty = Ничего не найдено.

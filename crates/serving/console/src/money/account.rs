@@ -162,6 +162,9 @@ impl AccountView<'_> {
                     p { (ui::badge(Tone::Bad, &t!(v, "freeze-on"))) }
                 } @else {
                     p { span.muted { (t!(v, "available")) } " " (directory.money(v, account.ledger, account.net.available)) }
+                    @if let Some(available) = account.available_with_overdraft {
+                        p { span.muted { (t!(v, "available-with-overdraft")) } " " (directory.money(v, account.ledger, available)) }
+                    }
                 }
             }
             @match series {

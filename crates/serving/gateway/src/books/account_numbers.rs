@@ -74,7 +74,10 @@ pub fn is_opened_by_import(account: &Account) -> bool {
 }
 
 impl Gateway {
-    async fn currency_by_ledger(&self, request: Request<'_>) -> Result<BTreeMap<u32, String>, AuthError> {
+    pub(super) async fn currency_by_ledger(
+        &self,
+        request: Request<'_>,
+    ) -> Result<BTreeMap<u32, String>, AuthError> {
         let ledgers = self
             .await_read(request.deadline, self.node.ledger_descriptions())
             .await?;
@@ -92,15 +95,23 @@ impl Gateway {
             return Ok(Vec::new());
         };
         let currencies = self.currency_by_ledger(request).await?;
-        let (records, hash) = (self.node.records(), self.node.account_number_hasher());
-        let ids = currencies.values().filter_map(|currency| {
-            let derived = AccountNumber::new(&account, currency).derived_id();
-            match records.number_holder(hash(derived)) {
-                Some(holder) => (!self.node.is_erased(holder)).then_some(holder),
-                None => Some(derived),
-            }
-        });
-        Ok(ids.collect())
+        Ok(currencies
+            .values()
+            .filter_map(|it| self.account_with_number(&account, it))
+            .collect())
+    }
+
+    /// The id that a number names in a currency, or `None` if its account was erased. The account need not exist.
+    pub(super) fn account_with_number(&self, number: &AccountRef, currency: &str) -> Option<AccountId> {
+        let derived = AccountNumber::new(number, currency).derived_id();
+        match self
+            .node
+            .records()
+            .number_holder(self.node.account_number_hasher()(derived))
+        {
+            Some(holder) => (!self.node.is_erased(holder)).then_some(holder),
+            None => Some(derived),
+        }
     }
 
     /// Gives an account its number, permanently. Repeating a successful call succeeds.

@@ -17,6 +17,8 @@ pub struct TransferDetails {
     pub transfer: VisibleTransfer,
     /// `None` unless the transfer is a hold. Also `None` if the caller may not read what resolved it.
     pub hold: Option<HoldState>,
+    /// The hold that continues this one, if the caller may read it.
+    pub renewal: Option<Box<VisibleTransfer>>,
     /// `None` unless the transfer can have refunds.
     pub refunds: Option<RefundState>,
     /// The readable transfers of its linked chain, if there are several. Only [`Gateway::transfer_details`] lists them.
@@ -103,6 +105,18 @@ impl Gateway {
                 true => self.hold_state(request, filter, transfer.id).await?,
                 false => None,
             };
+            let renewal = match &hold {
+                Some(HoldState::Resolved(resolution)) => {
+                    let read = self.node.renewal_after(&resolution.transfer);
+                    let rows = Vec::from_iter(self.await_read(request.deadline, read).await?);
+                    self.filter_rows(request.deadline, filter, rows)
+                        .await?
+                        .pop()
+                        .flatten()
+                        .map(Box::new)
+                }
+                _ => None,
+            };
             let refund_of = records.original_of(&transfer);
             visible.facts.get_or_insert_default().refund_of = refund_of;
             let refunds = match is_applied && records::is_refundable(&transfer) && refund_of.is_none() {
@@ -112,6 +126,7 @@ impl Gateway {
             details.push(TransferDetails {
                 transfer: visible,
                 hold,
+                renewal,
                 refunds,
                 leg_ids: Vec::new(),
             });
@@ -119,7 +134,7 @@ impl Gateway {
         Ok(details)
     }
 
-    pub(super) async fn hold_state(
+    async fn hold_state(
         &self,
         request: Request<'_>,
         filter: &ReadFilter,

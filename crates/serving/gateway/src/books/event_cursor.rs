@@ -24,6 +24,9 @@ pub enum EventCursor {
 /// The timestamp of a cursor that has passed its whole block.
 pub(super) const END_OF_BLOCK: TimestampNs = TimestampNs(u64::MAX);
 
+/// Marks the timestamp of a cursor that lies between a row's own event and the event about its order.
+const BEFORE_ORDER_EVENT: u64 = 1 << 63;
+
 pub(super) fn hash_prefix(hash: &BlockHash) -> u64 {
     u64::from_be_bytes(*hash.0.first_chunk().expect("a hash has 32 bytes"))
 }
@@ -36,6 +39,28 @@ impl EventCursor {
             height: block.height,
             timestamp,
             hash_prefix: hash_prefix(&block.hash),
+        }
+    }
+
+    /// The position between the two events that precede this one and have its timestamp.
+    pub(super) fn before_order_event(mut self) -> Self {
+        if let Self::After { timestamp, .. } = &mut self {
+            timestamp.0 |= BEFORE_ORDER_EVENT;
+        }
+        self
+    }
+
+    /// Moves a cursor that lies between two events to before both, and returns their timestamp.
+    pub(super) fn rewind_to_row(&mut self) -> Option<TimestampNs> {
+        match self {
+            Self::After { timestamp, .. }
+                if *timestamp != END_OF_BLOCK && timestamp.0 > BEFORE_ORDER_EVENT =>
+            {
+                let row = timestamp.0 - BEFORE_ORDER_EVENT;
+                timestamp.0 = row - 1;
+                Some(TimestampNs(row))
+            }
+            _ => None,
         }
     }
 }

@@ -6,9 +6,10 @@
 use super::accounts::account_ids;
 use super::event_cursor::{END_OF_BLOCK, EventCursor, hash_prefix};
 use super::feed::{belongs_in_feed, produces_row, rows_between};
+use super::order_events::KnownOrders;
 use super::payment_files::read_receipt;
 use super::read_filter::ReadFilter;
-use super::{Filtered, Receipt, UploadStatus, VisibleTransfer};
+use super::{Filtered, OrderUpdate, Receipt, UploadStatus, VisibleTransfer};
 use crate::action::GET_APPROVAL_RULES;
 use crate::{AuthError, Gateway, PROBE_LEDGER, Request};
 use boxed_async::boxed;
@@ -30,10 +31,12 @@ use std::time::{Duration, Instant};
 const SEARCH_TIME_MAX: Duration = Duration::from_millis(500);
 /// The most causes that are resolved at once. The first step takes only as many as the page needs.
 const CAUSES_PER_STEP_MAX: usize = 4_096;
+/// A page ends once its orders have this many legs, because each event repeats their postings.
+const ORDER_LEGS_PER_PAGE_MAX: usize = 8_192;
 const PERMISSION_RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The names of all event types. They are part of the API.
-pub const EVENT_TYPES: [&str; 13] = [
+pub const EVENT_TYPES: [&str; 14] = [
     BOOKED,
     PLACED,
     POSTED,
@@ -47,6 +50,7 @@ pub const EVENT_TYPES: [&str; 13] = [
     NOT_BOOKED,
     IMPORTED,
     HISTORY_LOST,
+    ORDER_UPDATED,
 ];
 const BOOKED: &str = "transfer.booked";
 const PLACED: &str = "hold.placed";
@@ -61,15 +65,22 @@ const REJECTED: &str = "proposal.rejected";
 const NOT_BOOKED: &str = "proposal.failed";
 const IMPORTED: &str = "import.finished";
 const HISTORY_LOST: &str = "history.lost";
+const ORDER_UPDATED: &str = "transaction.updated";
 
 /// Selects a page of events.
 #[derive(Clone, Copy, Debug)]
 pub struct EventQuery<'a> {
-    /// Some of [`EVENT_TYPES`]. Empty selects all.
+    /// Some of [`EVENT_TYPES`]. Empty selects all but `transaction.updated`, which released consumers do not expect.
     pub types: &'a [String],
     pub limit: usize,
     /// How long to wait if there is no event yet.
     pub wait: Duration,
+}
+
+impl EventQuery<'_> {
+    fn selects(&self, kind: &str) -> bool {
+        self.types.is_empty() && kind != ORDER_UPDATED || self.types.iter().any(|name| name == kind)
+    }
 }
 
 /// An event that the caller may read.
@@ -89,6 +100,7 @@ pub struct Event {
 #[derive(Debug)]
 pub enum EventSubject {
     Transfer(Box<VisibleTransfer>),
+    Order(Box<OrderUpdate>),
     FailedTransfer(Box<FailedTransfer>),
     /// The number of a new proposal is unknown once the controls no longer keep it.
     Proposal(Option<u64>),
@@ -269,23 +281,83 @@ impl Gateway {
     ) -> Result<EventPage, AuthError> {
         let stops_at = Instant::now() + SEARCH_TIME_MAX;
         let (mut events, mut step_size) = (Vec::new(), query.limit);
+        let (start, delivered_row) = (cursor, cursor.rewind_to_row());
+        let (rewound, mut leg_count) = (cursor, 0);
         loop {
             let (mut causes, mut has_more) = self.next_causes(&mut cursor, head, step_size, stops_at).await?;
-            causes.retain(|(it, _)| query.types.is_empty() || query.types.iter().any(|name| name == it.kind));
-            events.extend(self.resolve_causes(request, filter, causes).await?);
+            let wants_orders = query.selects(ORDER_UPDATED);
+            causes.retain(|(it, _)| {
+                query.selects(it.kind) || wants_orders && matches!(it.source, Source::Row(_))
+            });
+            let mut found = self.resolve_causes(request, filter, causes).await?;
+            if wants_orders {
+                let (with_orders, stopped_at) = self
+                    .add_order_events(request, filter, found, &mut leg_count, stops_at)
+                    .await?;
+                found = with_orders;
+                if let Some(position) = stopped_at {
+                    (cursor, has_more) = (position, true);
+                }
+            }
+            found.retain(|it| {
+                query.selects(it.kind) && (it.kind == ORDER_UPDATED || Some(it.timestamp) != delivered_row)
+            });
+            events.extend(found);
             if events.len() > query.limit {
                 events.truncate(query.limit);
                 (cursor, has_more) = (events[query.limit - 1].cursor, true);
             }
-            if !has_more || events.len() == query.limit || Instant::now() >= stops_at {
+            if !has_more
+                || events.len() == query.limit
+                || leg_count >= ORDER_LEGS_PER_PAGE_MAX
+                || Instant::now() >= stops_at
+            {
                 return Ok(EventPage {
                     events,
-                    cursor,
+                    cursor: if cursor == rewound { start } else { cursor },
                     has_more,
                 });
             }
             step_size = (2 * step_size).min(CAUSES_PER_STEP_MAX);
         }
+    }
+
+    /// Adds the event about an order after that of the row which changed it. If the time or the page's size runs out, it
+    /// drops the later events, and also returns the position that it has reached.
+    async fn add_order_events(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        events: Vec<Event>,
+        leg_count: &mut usize,
+        stops_at: Instant,
+    ) -> Result<(Vec<Event>, Option<EventCursor>), AuthError> {
+        let (mut all, mut known) = (Vec::new(), KnownOrders::default());
+        for mut event in events {
+            let (cursor, update) = match &event.subject {
+                EventSubject::Transfer(row) => (
+                    event.cursor,
+                    Box::pin(self.order_update(request, filter, row, &mut known)).await?,
+                ),
+                _ => (event.cursor, None),
+            };
+            let order_event = update.map(|update| {
+                *leg_count += update.legs.len();
+                event.cursor = cursor.before_order_event();
+                Event {
+                    kind: ORDER_UPDATED,
+                    cursor,
+                    subject: EventSubject::Order(Box::new(update)),
+                    ..event
+                }
+            });
+            all.push(event);
+            all.extend(order_event);
+            if *leg_count >= ORDER_LEGS_PER_PAGE_MAX || Instant::now() >= stops_at {
+                return Ok((all, Some(cursor)));
+            }
+        }
+        Ok((all, None))
     }
 
     /// Moves the cursor past up to `count` causes. Returns them with their positions, and whether it stopped before

@@ -1,12 +1,12 @@
-//! What captures, voids and refunds share: each acts on earlier transfers, under an id of its own.
+//! What captures, voids, adjustments and refunds share: each acts on earlier transfers, under an id of its own.
 
-use super::RequestKey;
 use super::idempotency::KeyScope;
+use super::{Portion, RequestKey, Write};
 use crate::action::LOOKUP_TRANSFERS;
 use crate::{AuthError, Gateway, PaymentText, Request};
-use ledger::Transfer;
+use ledger::{Transfer, TransferId};
 
-/// A request for a capture, a void, a refund or a reversal.
+/// A request for a capture, a void, an adjustment, a refund or a reversal.
 #[derive(Debug)]
 pub struct FollowUp {
     /// The id of the new transfer or transaction.
@@ -44,6 +44,27 @@ impl Gateway {
         transaction: u128,
     ) -> Result<Vec<Transfer>, AuthError> {
         let legs = self.transaction(as_lookup(request), transaction).await?;
-        Ok(legs.iter().map(|leg| leg.transfer).collect())
+        self.without_renewals(request.deadline, legs.iter().map(|leg| leg.transfer).collect())
+            .await
+    }
+
+    /// Transfers that describe only what a request says, for the markers of its idempotency key. They are never booked.
+    /// `options` encodes its other fields.
+    pub(super) fn fingerprint(
+        &self,
+        follow_up: &FollowUp,
+        original: TransferId,
+        portion: &Portion,
+        options: (u64, u32),
+    ) -> Result<Box<Write>, AuthError> {
+        let transfers = (0..).zip(portion.as_transfers()).map(|(index, item)| Transfer {
+            id: TransferId(self.leg_id(follow_up.id, index)),
+            user_data_128: original.0,
+            user_data_64: options.0,
+            user_data_32: options.1,
+            ..item
+        });
+        let events = self.build_transaction(Some(follow_up.id), transfers.collect(), &follow_up.text)?;
+        Ok(Box::new(Write::Transfers(events)))
     }
 }

@@ -26,7 +26,7 @@ pub struct RequestKey {
     client: ActorId,
     key_bytes: Vec<u8>,
     pub(super) allows_any_shard: bool,
-    /// What the markers describe, if the transfers depend on other refunds and not only on the request.
+    /// What the markers describe, if the transfers depend on earlier follow-ups and not only on the request.
     pub(super) marked_request: Option<Box<Write>>,
     /// For a payment file, whose batches all share these markers.
     pub(super) file_markers: Option<IdempotencyMarkers>,
@@ -37,6 +37,7 @@ pub struct RequestKey {
 pub enum KeyScope {
     Refund,
     CaptureOrVoid,
+    Adjust,
     PaymentFile,
 }
 
@@ -46,6 +47,7 @@ impl RequestKey {
         let suffix = match scope {
             KeyScope::Refund => "\0refund",
             KeyScope::CaptureOrVoid => "\0capture",
+            KeyScope::Adjust => "\0adjust",
             KeyScope::PaymentFile => "\0file",
         };
         Self {

@@ -7,7 +7,7 @@ use boxed_async::boxed;
 use controls::contract::ChangeKind;
 use controls::{Controls, Difference};
 use evidence::record::SubjectKind;
-use ledger::AccountId;
+use ledger::{AccountId, Amount};
 use node::{AccountView, Node, Preconditions, ReadError, SubmitError};
 use payments::AccountRef;
 use records::{Collection, Document};
@@ -50,6 +50,8 @@ pub struct LabeledAccount {
     pub label: AccountLabel,
     /// Its number in the directory.
     pub number: Option<String>,
+    /// In minor units.
+    pub overdraft_limit: u128,
 }
 
 impl Gateway {
@@ -62,15 +64,45 @@ impl Gateway {
         accounts: Filtered<Page<AccountView>>,
     ) -> Result<Filtered<Page<LabeledAccount>>, AuthError> {
         let (Page { items, next }, records) = (accounts.into_inner(), self.node.records());
+        let controls = self.node.controls();
         let items = items.into_iter().map(|view| {
             let document = records.document(Collection::AccountLabels, view.account.id.0);
             let label = document.map(|document| AccountLabel::decrypt(&self.node, view.account.id, document));
             let label = label.transpose()?.unwrap_or_default();
             let number = self.node.account_number(view.account.id)?;
-            Ok(LabeledAccount { view, label, number })
+            let overdraft_limit = controls.compliance().overdraft(view.account.id.0).limit;
+            Ok(LabeledAccount {
+                view,
+                label,
+                number,
+                overdraft_limit,
+            })
         });
         let items = items.collect::<Result<_, ReadError>>()?;
         Ok(Filtered(Page { items, next }))
+    }
+
+    /// The overdraft limits of those of the accounts that have one, and that the caller may read.
+    #[boxed]
+    pub async fn overdraft_limits(
+        &self,
+        request: Request<'_>,
+        mut ids: Vec<AccountId>,
+    ) -> Result<Filtered<Vec<(AccountId, Amount)>>, AuthError> {
+        let controls = self.node.controls();
+        let limit_of = |id: AccountId| Amount(controls.compliance().overdraft(id.0).limit);
+        ids.retain(|id| limit_of(*id).0 > 0);
+        if ids.is_empty() {
+            return Ok(Filtered(Vec::new()));
+        }
+        let found = self.lookup_accounts(request, ids).await?;
+        Ok(Filtered(
+            found
+                .items
+                .iter()
+                .map(|it| (it.account.id, limit_of(it.account.id)))
+                .collect(),
+        ))
     }
 
     /// Authorizes a change to these accounts. Returns the position of the first that is missing or hidden.

@@ -1,4 +1,4 @@
-//! Whole payments: the legs with which one began, and every capture, void, expiry and refund since. Hidden transfers are left out.
+//! Whole payments: the legs with which one began, and every capture, void, renewal, expiry and refund since. Hidden transfers are left out.
 
 use super::read_filter::ReadFilter;
 use super::{Filtered, HoldState, TransferDetails, VisibleTransfer};
@@ -6,7 +6,7 @@ use crate::action::FEED;
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
 use evidence::record::SubjectKind;
-use ledger::{LedgerId, Transfer, TransferFlags, TransferId};
+use ledger::{LedgerId, TimestampNs, Transfer, TransferFlags, TransferId};
 use payment_view::Completeness;
 use std::collections::{BTreeMap, HashSet};
 use std::time::{Duration, Instant};
@@ -33,47 +33,73 @@ pub struct LedgerTotals {
     pub refunded: u128,
 }
 
+/// What has become of a payment.
+#[derive(Clone, Debug)]
+pub struct PaymentSummary {
+    /// Its name in the API.
+    pub state: &'static str,
+    pub totals: BTreeMap<LedgerId, LedgerTotals>,
+}
+
 impl Payment {
     /// The totals of each ledger.
     #[must_use]
     pub fn totals(&self) -> BTreeMap<LedgerId, LedgerTotals> {
-        let mut totals = BTreeMap::<LedgerId, LedgerTotals>::new();
-        for details in self.transfers() {
-            let Transfer { ledger, amount, .. } = details.transfer.transfer;
-            let sums = totals.entry(ledger).or_default();
-            if is_held(details) {
-                sums.held = sums.held.saturating_add(amount.0);
-            }
-            if let Some(refunds) = &details.refunds {
-                sums.captured = sums.captured.saturating_add(amount.0);
-                sums.refunded = sums.refunded.saturating_add(refunds.total.0);
-            }
-        }
-        totals
-    }
-
-    pub(super) fn transfers(&self) -> impl Iterator<Item = &TransferDetails> {
-        self.legs.iter().chain(&self.follow_ups)
+        self.summary_at(TimestampNs(u64::MAX)).totals
     }
 
     /// The name of its current state in the API.
     #[must_use]
     pub fn state(&self) -> &'static str {
-        let posted = || {
-            self.transfers()
-                .filter_map(|it| Some((it.transfer.transfer.amount, it.refunds.as_ref()?.total)))
-        };
-        let has_posted = self
-            .transfers()
-            .any(|it| records::is_refundable(&it.transfer.transfer) && !it.transfer.is_expiry);
-        match () {
-            () if self.legs.iter().any(is_held) => "held",
-            () if !has_posted && self.follow_ups.iter().any(|it| it.transfer.is_expiry) => "expired",
-            () if !has_posted => "voided",
-            () if posted().all(|(_, refunded)| refunded.0 == 0) => "booked",
-            () if posted().all(|(amount, refunded)| amount == refunded) => "refunded",
-            () => "partly_refunded",
+        self.summary_at(TimestampNs(u64::MAX)).state
+    }
+
+    pub(super) fn transfers(&self) -> impl Iterator<Item = &TransferDetails> {
+        own_legs(&self.legs).chain(&self.follow_ups)
+    }
+
+    /// Its state and totals after the transfer with this timestamp.
+    pub(super) fn summary_at(&self, time: TimestampNs) -> PaymentSummary {
+        let is_due = |row: &VisibleTransfer| row.transfer.timestamp <= time;
+        let mut totals = BTreeMap::<LedgerId, LedgerTotals>::new();
+        let (mut is_held, mut has_posted, mut has_expired) = (false, false, false);
+        for details in self.transfers().filter(|it| is_due(&it.transfer)) {
+            let VisibleTransfer {
+                transfer, is_expiry, ..
+            } = details.transfer;
+            let sums = totals.entry(transfer.ledger).or_default();
+            // A hold counts as open if the caller may not read what resolved it.
+            let is_resolved = matches!(&details.hold, Some(HoldState::Resolved(it)) if is_due(it));
+            if transfer.flags.contains(TransferFlags::PENDING) && !is_expiry && !is_resolved {
+                is_held = true;
+                sums.held = sums.held.saturating_add(transfer.amount.0);
+            }
+            if let Some(refunds) = &details.refunds {
+                let amounts = |is_due_wanted: bool| -> u128 {
+                    let rows = refunds.transfers.iter().filter(|it| is_due(it) == is_due_wanted);
+                    rows.map(|it| it.transfer.amount.0).sum()
+                };
+                // The total also counts the refunds that are too many to list.
+                let refunded = if amounts(false) > 0 {
+                    amounts(true)
+                } else {
+                    refunds.total.0
+                };
+                sums.captured = sums.captured.saturating_add(transfer.amount.0);
+                sums.refunded = sums.refunded.saturating_add(refunded);
+            }
+            has_posted |= records::is_refundable(&transfer) && !is_expiry;
+            has_expired |= is_expiry;
         }
+        let state = match () {
+            () if is_held => "held",
+            () if !has_posted && has_expired => "expired",
+            () if !has_posted => "voided",
+            () if totals.values().all(|it| it.refunded == 0) => "booked",
+            () if totals.values().all(|it| it.refunded == it.captured) => "refunded",
+            () => "partly_refunded",
+        };
+        PaymentSummary { state, totals }
     }
 }
 
@@ -107,7 +133,7 @@ impl Gateway {
         Ok(found.into_iter().min_by_key(|it| it.transfer.id != id))
     }
 
-    /// A transaction with the captures, voids and expiries of its holds. Refunds are known only by their totals.
+    /// A transaction with the captures, voids, renewals and expiries of its holds. Refunds are known only by their totals.
     #[boxed]
     pub async fn transaction_details(
         &self,
@@ -117,9 +143,18 @@ impl Gateway {
         let filter = self.read_filter(request, None)?;
         let details_of = |rows| self.details_of(request, &filter, rows, Completeness::BestEffort);
         let legs = details_of(self.transaction(request, id).await?.into_inner()).await?;
-        let mut resolutions = outside(&legs, follow_ups_of(&legs));
-        resolutions.retain(|it| it.transfer.pending_id.0 != 0);
-        let follow_ups = details_of(resolutions).await?;
+        let (mut follow_ups, mut rows) = (Vec::new(), outside(&legs, follow_ups_of(own_legs(&legs))));
+        loop {
+            rows.retain(|it| {
+                it.transfer.pending_id.0 != 0 || it.transfer.flags.contains(TransferFlags::PENDING)
+            });
+            if rows.is_empty() {
+                break;
+            }
+            let details = details_of(rows).await?;
+            rows = follow_ups_of(&details);
+            follow_ups.extend(details);
+        }
         Ok(Filtered(Payment { legs, follow_ups }))
     }
 
@@ -212,12 +247,21 @@ impl Gateway {
     }
 }
 
-/// A hold counts as open if the caller may not read what resolved it.
-fn is_held(details: &TransferDetails) -> bool {
-    let row = &details.transfer;
-    row.transfer.flags.contains(TransferFlags::PENDING)
-        && !row.is_expiry
-        && !matches!(details.hold, Some(HoldState::Resolved(_)))
+/// The legs without the rest that a capture keeps, which belongs to the held payment.
+fn own_legs(legs: &[TransferDetails]) -> impl Iterator<Item = &TransferDetails> {
+    let is_capture = legs.iter().any(|it| {
+        it.transfer
+            .transfer
+            .flags
+            .contains(TransferFlags::POST_PENDING_TRANSFER)
+    });
+    let is_renewal = |leg: &TransferDetails| {
+        leg.transfer
+            .facts
+            .as_ref()
+            .is_some_and(|it| it.renewal_of.is_some())
+    };
+    legs.iter().filter(move |it| !is_capture || !is_renewal(it))
 }
 
 /// The rows that are not legs themselves, because a chain may capture its own hold.
@@ -227,12 +271,13 @@ fn outside(legs: &[TransferDetails], mut rows: Vec<VisibleTransfer>) -> Vec<Visi
     rows
 }
 
-fn follow_ups_of(transfers: &[TransferDetails]) -> Vec<VisibleTransfer> {
+fn follow_ups_of<'a>(transfers: impl IntoIterator<Item = &'a TransferDetails>) -> Vec<VisibleTransfer> {
     let mut rows = Vec::new();
     for details in transfers {
         if let Some(HoldState::Resolved(resolution)) = &details.hold {
             rows.push((**resolution).clone());
         }
+        rows.extend(details.renewal.as_deref().cloned());
         rows.extend(details.refunds.iter().flat_map(|it| &it.transfers).cloned());
     }
     rows

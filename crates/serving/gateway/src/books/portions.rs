@@ -15,9 +15,26 @@ pub enum Portion {
     /// An amount for each listed leg. A post can also be named by the id of its hold.
     Legs(Vec<(TransferId, Amount)>),
     /// An amount for each listed account that the transaction credits.
-    Accounts(Vec<(AccountId, Amount)>),
+    Accounts(Vec<(NamedAccount, Amount)>),
     /// One amount for the whole transaction.
     Total(Amount),
+}
+
+/// An account that a request names.
+#[derive(Clone, Debug)]
+pub enum NamedAccount {
+    Id(AccountId),
+    /// The accounts that a number names, one in each currency. They need not exist.
+    Number(Vec<AccountId>),
+}
+
+impl NamedAccount {
+    fn candidates(&self) -> &[AccountId] {
+        match self {
+            Self::Id(id) => std::slice::from_ref(id),
+            Self::Number(ids) => ids,
+        }
+    }
 }
 
 /// An amount that some legs take together.
@@ -29,18 +46,26 @@ pub(super) struct Share {
 }
 
 impl Portion {
-    /// The shares of these legs, or `None` for all that remains.
-    pub(super) fn shares(&self, legs: &[Transfer]) -> Result<Option<Vec<Share>>, AuthError> {
+    /// The shares of these legs, or `None` for all that remains. A list can also name each leg by its item of `first_holds`.
+    pub(super) fn shares(
+        &self,
+        legs: &[Transfer],
+        first_holds: &[TransferId],
+    ) -> Result<Option<Vec<Share>>, AuthError> {
         let mut positions = HashMap::<u128, Vec<usize>>::new();
         let shares = match self {
             Self::All => return Ok(None),
             Self::Total(amount) => vec![total_share(legs, *amount)?],
             Self::Legs(listed) => {
-                for (position, leg) in legs.iter().enumerate() {
-                    positions.extend([leg.id.0, leg.pending_id.0].map(|id| (id, vec![position])));
+                for (position, (leg, hold)) in legs.iter().zip(first_holds).enumerate() {
+                    for id in HashSet::from([leg.id.0, hold.0]) {
+                        positions.entry(id).or_default().push(position);
+                    }
                 }
                 positions.remove(&0);
-                let listed = listed.iter().map(|(id, amount)| (id.0, *amount));
+                let listed = listed
+                    .iter()
+                    .map(|(id, amount)| (LEG_LIST.key, vec![id.0], *amount));
                 listed_shares(&LEG_LIST, listed, &positions)?
             }
             Self::Accounts(listed) => {
@@ -48,11 +73,39 @@ impl Portion {
                     let credited = leg.credit_account_id.0;
                     positions.entry(credited).or_default().push(position);
                 }
-                let listed = listed.iter().map(|(id, amount)| (id.0, *amount));
+                let listed = listed.iter().map(|(account, amount)| {
+                    let key = match account {
+                        NamedAccount::Id(_) => ACCOUNT_LIST.key,
+                        NamedAccount::Number(_) => "account_number",
+                    };
+                    (key, account.candidates().iter().map(|it| it.0).collect(), *amount)
+                });
                 listed_shares(&ACCOUNT_LIST, listed, &positions)?
             }
         };
         Ok(Some(shares))
+    }
+
+    /// One transfer for each amount, and at least one, with only the fields that the request states.
+    pub(super) fn as_transfers(&self) -> Vec<Transfer> {
+        let of_amount = |amount: &Amount| Transfer {
+            amount: *amount,
+            ..Transfer::default()
+        };
+        let of_leg = |(id, amount): &(TransferId, Amount)| Transfer {
+            pending_id: *id,
+            ..of_amount(amount)
+        };
+        let of_account = |(account, amount): &(NamedAccount, Amount)| Transfer {
+            credit_account_id: account.candidates().first().copied().unwrap_or_default(),
+            ..of_amount(amount)
+        };
+        match self {
+            Self::Legs(listed) if !listed.is_empty() => listed.iter().map(of_leg).collect(),
+            Self::Accounts(listed) if !listed.is_empty() => listed.iter().map(of_account).collect(),
+            Self::Total(amount) => vec![of_amount(amount)],
+            _ => vec![Transfer::default()],
+        }
     }
 
     /// The error for a capture that omits this hold, which it would release by mistake.
@@ -87,15 +140,21 @@ const ACCOUNT_LIST: ListField = ListField {
 
 fn listed_shares(
     list: &ListField,
-    listed: impl Iterator<Item = (u128, Amount)>,
+    listed: impl Iterator<Item = (&'static str, Vec<u128>, Amount)>,
     positions: &HashMap<u128, Vec<usize>>,
 ) -> Result<Vec<Share>, AuthError> {
     let (mut shares, mut taken) = (Vec::new(), HashSet::new());
-    for (index, (id, Amount(amount))) in listed.enumerate() {
+    for (index, (key, ids, Amount(amount))) in listed.enumerate() {
         let invalid =
-            |detail: &str| AuthError::invalid_field(format!("{}/{index}/{}", list.pointer, list.key), detail);
-        let positions = positions.get(&id).ok_or_else(|| invalid(list.if_unknown))?;
-        if !taken.insert(positions[0]) {
+            |detail: &str| AuthError::invalid_field(format!("{}/{index}/{key}", list.pointer), detail);
+        let mut named = ids.iter().filter_map(|id| positions.get(id));
+        let positions = named.next().ok_or_else(|| invalid(list.if_unknown))?;
+        if named.any(|other| other != positions) {
+            return Err(invalid(
+                "names credited accounts in several currencies; give `account_id` instead",
+            ));
+        }
+        if !positions.iter().all(|it| taken.insert(*it)) {
             return Err(invalid("is given twice"));
         }
         shares.push(Share {
@@ -133,6 +192,20 @@ fn total_share(legs: &[Transfer], Amount(amount): Amount) -> Result<Share, AuthE
 /// No leg gets more than remains of it, unless its share exceeds what remains of all its legs. The excess then goes to one
 /// leg, so that the ledger refuses it.
 pub(super) fn divide(shares: &[Share], remaining: &[Option<u128>]) -> Vec<Option<u128>> {
+    apportion(shares, remaining, u128::min)
+}
+
+/// Like [`divide`], for amounts that are added to the legs and may therefore exceed them.
+pub(super) fn spread(shares: &[Share], remaining: &[Option<u128>]) -> Vec<Option<u128>> {
+    apportion(shares, remaining, |amount, _| amount)
+}
+
+/// `divisible` says how much of an amount is divided in proportion, given the sum of its legs.
+fn apportion(
+    shares: &[Share],
+    remaining: &[Option<u128>],
+    divisible: fn(u128, u128) -> u128,
+) -> Vec<Option<u128>> {
     let mut amounts = vec![None; remaining.len()];
     for Share { positions, amount } in shares {
         let add_leg = |sum: u128, position: &usize| sum.saturating_add(remaining[*position].unwrap_or(0));
@@ -141,7 +214,7 @@ pub(super) fn divide(shares: &[Share], remaining: &[Option<u128>]) -> Vec<Option
         let (mut running_sum, mut assigned) = (0, 0);
         for position in positions {
             running_sum = add_leg(running_sum, position);
-            let due = scale(total.min(*amount), running_sum, total);
+            let due = scale(running_sum, divisible(*amount, total), total);
             amounts[*position] = Some(due - assigned);
             assigned = due;
         }
@@ -204,5 +277,17 @@ mod tests {
         assert_eq!(divided(third * 3 - 3, &[third; 3]), [third - 1; 3]);
         assert_eq!(divided(101, &[90, 10]), [91, 10]);
         assert_eq!(divided(5, &[0]), [5]);
+    }
+
+    #[test]
+    fn an_increase_is_spread_in_proportion_even_if_it_exceeds_the_legs() {
+        let share = Share {
+            positions: vec![0, 1, 2],
+            amount: 1_000,
+        };
+        assert_eq!(
+            spread(&[share], &[Some(9), None, Some(1)]),
+            [Some(900), Some(0), Some(100)]
+        );
     }
 }

@@ -2,7 +2,7 @@
 
 use super::portions::{Share, divide};
 use controls::accounting_dates::{CLOSING_MARKER, DATE_MARKER};
-use ledger::{Amount, Transfer, TransferFlags, TransferId};
+use ledger::{Amount, TimestampNs, Transfer, TransferFlags, TransferId};
 use node::TransferRecord;
 use records::{Records, is_refundable, refund_of};
 use std::collections::HashMap;
@@ -14,6 +14,8 @@ pub(super) struct RefundPlan {
     pub transaction: Option<u128>,
     /// In the order in which they were booked.
     pub originals: Vec<Transfer>,
+    /// For each original that is a post, when its capture began. Otherwise 0.
+    pub captured_at: Vec<TimestampNs>,
     /// One for each original. A chain uses the first ones.
     pub ids: Vec<TransferId>,
     /// `None` for all that remains.
@@ -51,7 +53,7 @@ impl RefundPlan {
             parts.fold(0, u128::saturating_add) == share.amount
         };
         let mut amounts = match &self.shares {
-            None => remaining,
+            None => self.without_later_captures(remaining, &booked),
             Some(shares) if shares.iter().all(is_booked) => {
                 let mut covered = vec![None; booked.len()];
                 for position in shares.iter().flat_map(|it| &it.positions) {
@@ -84,6 +86,25 @@ impl RefundPlan {
             amounts[share.positions[0]] = Some(share.amount);
         }
         self.chain_of_every_leg(&amounts)
+    }
+
+    /// A repeat of a reversal leaves alone what was captured after its first attempt.
+    fn without_later_captures(
+        &self,
+        mut amounts: Vec<Option<u128>>,
+        booked: &[Option<u128>],
+    ) -> Vec<Option<u128>> {
+        let refunded = self
+            .captured_at
+            .iter()
+            .zip(booked)
+            .filter(|(_, own)| own.is_some());
+        if let Some(last) = refunded.map(|(at, _)| at).max() {
+            for (amount, at) in amounts.iter_mut().zip(&self.captured_at) {
+                amount.take_if(|_| at > last);
+            }
+        }
+        amounts
     }
 
     /// What an earlier attempt has refunded of each original.

@@ -6,24 +6,63 @@ use super::follow_up::as_lookup;
 use super::idempotency::KeyScope;
 use super::portions::Share;
 use super::refund_plan::{RefundHistory, RefundPlan};
-use super::{FollowUp, HoldState, Portion, TransactionResult, TransferResults, Write};
+use super::{FollowUp, Portion, TransactionResult, TransferResults, Write};
 use crate::{AuthError, Gateway, Request};
 use boxed_async::boxed;
 use controls::accounting_dates::is_closing_entry;
 use ledger::{
-    Amount, CreateTransferResult, RECORDS_SINCE, TransactionOutcome, Transfer, TransferFlags, TransferId,
+    Amount, CreateTransferResult, RECORDS_SINCE, TimestampNs, TransactionOutcome, Transfer, TransferFlags,
+    TransferId,
 };
 use node::{SubmitError, TransferRecord};
 use records::{DATED_REFUNDS_SINCE, Records, RefundRefusal};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 fn not_refundable() -> AuthError {
     SubmitError::RefundRefused(RefundRefusal::NotRefundable).into()
 }
 
+/// What the legs of a payment have posted. A hold stands for its posts, or for itself while it has none.
+#[derive(Default)]
+struct Originals {
+    transfers: Vec<Transfer>,
+    /// For each transfer, the hold with which its leg began, or 0.
+    first_holds: Vec<TransferId>,
+    /// See [`RefundPlan::captured_at`].
+    captured_at: Vec<TimestampNs>,
+    /// Whether any hold is open or was renewed, so that another attempt can find other posts.
+    is_captured_in_parts: bool,
+}
+
+impl Originals {
+    fn into_plan(
+        self,
+        transaction: Option<u128>,
+        ids: Vec<TransferId>,
+        shares: Option<Vec<Share>>,
+    ) -> RefundPlan {
+        RefundPlan {
+            transaction,
+            originals: self.transfers,
+            captured_at: self.captured_at,
+            ids,
+            shares,
+            stored_date: None,
+        }
+    }
+}
+
+/// What a request for a refund says.
+struct RefundRequest<'a> {
+    follow_up: &'a FollowUp,
+    first_leg: TransferId,
+    portion: &'a Portion,
+    is_captured_in_parts: bool,
+}
+
 impl Gateway {
-    /// Refunds `amount` of a transfer, or without an amount all that remains. For a hold that was posted, it
-    /// refunds the post.
+    /// Refunds `amount` of a transfer, or without an amount all that remains. For a hold, it refunds what was posted. If
+    /// that took several posts, their refunds form a transaction.
     #[boxed]
     pub async fn refund_transfer(
         &self,
@@ -41,18 +80,38 @@ impl Gateway {
             }
             None => return Err(not_refundable()),
         };
-        let share = |Amount(amount)| Share {
-            positions: vec![0],
-            amount,
+        let portion = amount.map_or(Portion::All, Portion::Total);
+        let mut originals = self.originals(lookup, &[original]).await?;
+        if originals.transfers.len() > 1 {
+            // The first attempt may have found only the first post.
+            let own = self
+                .transfer_records(request.deadline, &[TransferId(refund.id)])
+                .await?;
+            if own[0] == TransferRecord::Unused {
+                return self
+                    .refund_originals(request, original.id, originals, &portion, refund)
+                    .await;
+            }
+            originals.transfers.truncate(1);
+        }
+        let asked = RefundRequest {
+            follow_up: refund,
+            first_leg: original.id,
+            portion: &portion,
+            is_captured_in_parts: originals.is_captured_in_parts,
         };
-        let plan = RefundPlan {
-            transaction: None,
-            originals: vec![self.settled_transfer(lookup, original).await?.unwrap_or(original)],
-            ids: vec![TransferId(refund.id)],
-            shares: amount.map(|it| vec![share(it)]),
-            stored_date: None,
-        };
-        self.book_refunds(request, plan, refund).await
+        let shares = amount.map(|Amount(amount)| {
+            vec![Share {
+                positions: vec![0],
+                amount,
+            }]
+        });
+        self.book_refunds(
+            request,
+            originals.into_plan(None, vec![TransferId(refund.id)], shares),
+            asked,
+        )
+        .await
     }
 
     /// Atomically refunds a portion of a transaction. The refunds form a transaction. For a held transaction, it refunds
@@ -78,28 +137,52 @@ impl Gateway {
         reversal: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
         let legs = self.whole_chain(as_lookup(request), member).await?;
-        match legs.len() {
-            1 => Box::pin(self.refund_transfer(request, member, None, reversal)).await,
-            _ => Box::pin(self.refund_legs(request, legs, &Portion::All, reversal)).await,
+        if legs.len() == 1 {
+            return Box::pin(self.refund_transfer(request, member, None, reversal)).await;
         }
+        let legs = self.without_renewals(request.deadline, legs).await?;
+        Box::pin(self.refund_legs(request, legs, &Portion::All, reversal)).await
     }
 
-    /// The post or void of a hold, or else the transfer itself. `None` for a hold that is open, or whose outcome the
-    /// caller may not read.
-    async fn settled_transfer(
-        &self,
-        lookup: Request<'_>,
-        transfer: Transfer,
-    ) -> Result<Option<Transfer>, AuthError> {
-        if !transfer.flags.contains(TransferFlags::PENDING) {
-            return Ok(Some(transfer));
+    async fn originals(&self, lookup: Request<'_>, legs: &[Transfer]) -> Result<Originals, AuthError> {
+        let histories = self.hold_histories(lookup.deadline, legs).await?;
+        let posts = Vec::from_iter(histories.iter().flat_map(|it| it.posts()).cloned());
+        let mut capture_times = HashMap::new();
+        let capture_of = |post: &node::TransferView| post.transaction_id.unwrap_or(post.row.transfer.id.0);
+        for post in &posts {
+            let at = post.row.transfer.timestamp;
+            let first = capture_times.entry(capture_of(post)).or_insert(at);
+            *first = at.min(*first);
         }
-        let filter = self.read_filter(lookup, None)?;
-        Ok(match self.hold_state(lookup, &filter, transfer.id).await? {
-            Some(HoldState::Resolved(resolution)) if resolution.is_expiry => Some(transfer),
-            Some(HoldState::Resolved(resolution)) => Some(resolution.transfer),
-            Some(HoldState::Open) | None => None,
-        })
+        let visible = self
+            .filter_rows(lookup.deadline, &self.read_filter(lookup, None)?, posts)
+            .await?;
+        if visible.iter().any(Option::is_none) {
+            return Err(not_refundable());
+        }
+        let (mut originals, mut seen) = (Originals::default(), HashSet::new());
+        for history in &histories {
+            let leg = *history.first();
+            let is_hold = leg.flags.contains(TransferFlags::PENDING);
+            let mut posted = Vec::from_iter(
+                history
+                    .posts()
+                    .map(|it| (it.row.transfer, capture_times[&capture_of(it)])),
+            );
+            if posted.is_empty() {
+                posted.push((leg, TimestampNs(0)));
+            }
+            originals.is_captured_in_parts |= is_hold && (history.is_open() || history.0.len() > 1);
+            // A chain can contain both a hold and its post.
+            for (transfer, captured_at) in posted.into_iter().filter(|(it, _)| seen.insert(it.id)) {
+                originals.transfers.push(transfer);
+                originals
+                    .first_holds
+                    .push(if is_hold { leg.id } else { leg.pending_id });
+                originals.captured_at.push(captured_at);
+            }
+        }
+        Ok(originals)
     }
 
     async fn refund_legs(
@@ -109,37 +192,49 @@ impl Gateway {
         portion: &Portion,
         refund: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
-        let (mut originals, mut seen) = (Vec::new(), HashSet::new());
-        for leg in legs {
-            // An open hold could be posted later, and a retry would then build another chain.
-            let settled = self.settled_transfer(as_lookup(request), leg).await?;
-            let settled = settled.ok_or_else(not_refundable)?;
-            // A chain can contain both a hold and its post.
-            if seen.insert(settled.id) {
-                originals.push(settled);
-            }
-        }
-        let shares = portion.shares(&originals)?;
-        if !originals.iter().any(records::is_refundable) {
+        let originals = self.originals(as_lookup(request), &legs).await?;
+        self.refund_originals(request, legs[0].id, originals, portion, refund)
+            .await
+    }
+
+    /// Books the refunds as a transaction.
+    async fn refund_originals(
+        &self,
+        request: Request<'_>,
+        first_leg: TransferId,
+        originals: Originals,
+        portion: &Portion,
+        follow_up: &FollowUp,
+    ) -> Result<TransactionResult, AuthError> {
+        let shares = portion.shares(&originals.transfers, &originals.first_holds)?;
+        if !originals.transfers.iter().any(records::is_refundable) {
             return Err(not_refundable());
         }
-        let indexes = (0..).take(originals.len());
-        let plan = RefundPlan {
-            transaction: Some(refund.id),
-            ids: Vec::from_iter(indexes.map(|index| TransferId(self.leg_id(refund.id, index)))),
-            originals,
-            shares,
-            stored_date: None,
+        let indexes = (0..).take(originals.transfers.len());
+        let ids = indexes
+            .map(|index| TransferId(self.leg_id(follow_up.id, index)))
+            .collect();
+        let asked = RefundRequest {
+            follow_up,
+            first_leg,
+            portion,
+            is_captured_in_parts: originals.is_captured_in_parts,
         };
-        self.book_refunds(request, plan, refund).await
+        Box::pin(self.book_refunds(
+            request,
+            originals.into_plan(Some(follow_up.id), ids, shares),
+            asked,
+        ))
+        .await
     }
 
     async fn book_refunds(
         &self,
         request: Request<'_>,
         mut plan: RefundPlan,
-        follow_up: &FollowUp,
+        asked: RefundRequest<'_>,
     ) -> Result<TransactionResult, AuthError> {
+        let follow_up = asked.follow_up;
         self.require_rules(RECORDS_SINCE)?;
         if follow_up.accounting_date.is_none() && plan.originals.iter().any(is_closing_entry) {
             return Err(AuthError::invalid_field(
@@ -155,7 +250,15 @@ impl Gateway {
             plan.stored_date = Some(Box::pin(self.stored_date(request, date, plan.ids[0])).await?);
         }
         let mut key = follow_up.key(request, KeyScope::Refund);
-        if let Some(key) = key.as_mut().filter(|_| plan.depends_on_history()) {
+        // Once the last hold is settled, a payment no longer shows that the first attempt found one open.
+        let mut fingerprint = None;
+        if key.is_some() && plan.originals.iter().any(|it| it.pending_id.0 != 0) {
+            let options = (0, plan.stored_date.unwrap_or(0));
+            fingerprint = Some(self.fingerprint(follow_up, asked.first_leg, asked.portion, options)?);
+        }
+        if let Some(key) = key.as_mut().filter(|_| asked.is_captured_in_parts) {
+            key.marked_request = fingerprint.take();
+        } else if let Some(key) = key.as_mut().filter(|_| plan.depends_on_history()) {
             let requested = self.build_transaction(plan.transaction, plan.as_requested(), &follow_up.text)?;
             key.marked_request = Some(Box::new(Write::Transfers(requested)));
         }
@@ -173,6 +276,11 @@ impl Gateway {
             }
             let result = match Box::pin(self.create_chain(request, events, key.as_ref(), true)).await {
                 Err(AuthError::Submit(SubmitError::PreconditionFailed)) => continue,
+                Err(AuthError::Submit(SubmitError::IdempotencyKeyConflict)) if fingerprint.is_some() => {
+                    key.iter_mut()
+                        .for_each(|it| it.marked_request = fingerprint.take());
+                    continue;
+                }
                 result => result,
             };
             let history = self.refund_history(request, &plan).await;

@@ -251,6 +251,8 @@ reads! {
     31 => with_reference_until(cut: TimestampNs, query: Query, reference: String) -> Page<TransferView>;
     32 => text_inventory(accounts: std::collections::BTreeSet<AccountId>) -> crate::TextInventory;
     33 => pooled_legs(ids: Vec<TransferId>) -> Vec<TransferId>;
+    34 => renewal_after(resolution: TransferId) -> Option<TransferView>;
+    35 => original_holds(ids: Vec<TransferId>) -> Vec<(TransferId, TransferId)>;
     40 => lookup_accounts_at(cut: TimestampNs, ids: Vec<AccountId>) -> Vec<AccountView>;
     41 => accept_rescreen(revision: u64, covered: Vec<ShardId>) -> bool;
     50 => rules_version() -> u32;

@@ -19,6 +19,7 @@ mod partial_rescreen;
 mod preview;
 mod reads;
 mod relations;
+mod renewals;
 mod rollback;
 mod room;
 mod surveys;

@@ -5,10 +5,11 @@
 use super::AllShards;
 use super::own_shard::OwnShard;
 use crate::{Clock as _, NotAcrossShards, ReadError};
+use controls::compliance::Compliance;
 use ledger::{
     Account, AccountFlags, AccountId, ActorId, Amount, ArchiveFault, Balances, Candidate, CommandBody,
-    Control, Events, Guard, Ledger, NoArchive, Outcome, TimestampNs, Transfer, TransferFlags as Flags,
-    TransferId, TransferReply,
+    Control, Events, Guard, Ledger, NoArchive, Outcome, OverdraftsOnly, TimestampNs, Transfer,
+    TransferFlags as Flags, TransferId, TransferReply,
 };
 use shards::Prefix;
 use std::collections::BTreeSet;
@@ -53,8 +54,11 @@ impl AllShards {
         let first = refusals
             .into_iter()
             .min_by_key(|(index, control)| (*index, *control != Control::Compliance));
-        let mut guard =
-            RefuseOne(first.and_then(|(index, control)| Some((events.get(index as usize)?.id, control))));
+        let controls = self.node.controls();
+        let mut guard = RefuseOne {
+            refusal: first.and_then(|(index, control)| Some((events.get(index as usize)?.id, control))),
+            compliance: controls.compliance(),
+        };
         scratch_ledger(self.placement.internal(), &accounts)
             .and_then(|mut it| it.preview_guarded(&NoArchive, &mut guard, self.node.clock().now(), &chain))
             .map_err(|_| ReadError::Unavailable)
@@ -140,21 +144,35 @@ fn scratch_ledger(internal: Prefix, originals: &[Account]) -> Result<Ledger, Arc
             actor: ActorId(0),
             body,
         };
-        scratch.apply(&NoArchive, TimestampNs(0), &command, &mut Outcome::default())?;
+        let mut guard = OverdraftsOnly(|_| Amount(u128::MAX));
+        scratch.apply_guarded(
+            &NoArchive,
+            &mut guard,
+            TimestampNs(0),
+            &command,
+            &mut Outcome::default(),
+        )?;
     }
     Ok(scratch)
 }
 
 /// The guard that refuses at most one transfer.
-struct RefuseOne(Option<(TransferId, Control)>);
+struct RefuseOne<'a> {
+    refusal: Option<(TransferId, Control)>,
+    compliance: &'a Compliance,
+}
 
-impl Guard for RefuseOne {
+impl Guard for RefuseOne<'_> {
+    fn overdraft_limit(&self, account: AccountId) -> Amount {
+        Amount(self.compliance.overdraft(account.0).limit)
+    }
+
     fn closed_before(&self) -> TimestampNs {
         TimestampNs(0)
     }
 
     fn admit(&mut self, candidate: Candidate<'_>) -> Result<(), Control> {
-        match self.0 {
+        match self.refusal {
             Some((id, control)) if id == candidate.transfer.id => Err(control),
             _ => Ok(()),
         }

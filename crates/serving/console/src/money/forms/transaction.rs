@@ -133,7 +133,7 @@ impl<const IS_JOURNAL_ENTRY: bool> MoneyForm for Transaction<IS_JOURNAL_ENTRY> {
         let transaction = CreateTransaction {
             id: Some(Id(draft.id())),
             code: draft.code()?,
-            postings,
+            postings: postings.iter().map(Into::into).collect(),
             metadata,
             reference,
             accounting_date: draft.params.given("accounting_date").map(str::to_owned),
@@ -141,7 +141,7 @@ impl<const IS_JOURNAL_ENTRY: bool> MoneyForm for Transaction<IS_JOURNAL_ENTRY> {
             ..CreateTransaction::default()
         };
         Some(Plan {
-            summary: summary(draft, &transaction.postings, &facts),
+            summary: summary(draft, &postings, &facts),
             check: Check::Transaction(Box::new(transaction.clone())),
             requests: vec![Change::Transaction(transaction)],
             result: format!("transactions/{}", draft.get("id")),

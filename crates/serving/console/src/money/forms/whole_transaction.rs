@@ -109,7 +109,7 @@ pub(super) fn reversal_plan(
         _ if net.is_empty() => Check::Nothing,
         Some(leg) => Check::Transaction(Box::new(CreateTransaction {
             code: leg.code,
-            postings: net,
+            postings: net.iter().map(Into::into).collect(),
             accounting_date: reversal.accounting_date.clone(),
             metadata,
             ..CreateTransaction::default()
@@ -188,6 +188,7 @@ impl MoneyForm for Capture {
             amount: None,
             accounts: None,
             transfers: None,
+            is_final: None,
             metadata: None,
         };
         let request = Change::CaptureTransaction(held.transaction.id.0, body);

@@ -1,0 +1,260 @@
+//! Builds the chain of a capture, a void or an adjustment from what remains of a payment's holds.
+
+use super::Portion;
+use super::hold_history::HoldHistory;
+use super::portions::{Share, divide, spread};
+use crate::AuthError;
+use crate::authorizer::SECOND_NS;
+use foldhash::HashMap;
+use ledger::envelope::Renewal;
+use ledger::{
+    AccountId, Amount, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferFlags as Flags, TransferId,
+};
+
+/// Every read of a payment follows all of its renewals.
+const RENEWALS_PER_LEG_MAX: usize = 250;
+
+/// What a request does with the holds of a payment.
+#[derive(Clone, Debug)]
+pub enum HoldChange {
+    /// Posts a portion. A final capture releases the rest, and any other keeps it.
+    Capture { portion: Portion, is_final: bool },
+    /// Releases all that is still held.
+    Void,
+    /// Reserves more, or lets the holds expire this many seconds from now.
+    Adjust {
+        added: Option<Portion>,
+        timeout: Option<u32>,
+    },
+}
+
+impl HoldChange {
+    /// Whether it leaves no hold open.
+    pub(super) fn is_final(&self) -> bool {
+        match self {
+            Self::Capture { portion, is_final } => *is_final || matches!(portion, Portion::All),
+            Self::Void => true,
+            Self::Adjust { .. } => false,
+        }
+    }
+
+    pub(super) fn portion(&self) -> Option<&Portion> {
+        match self {
+            Self::Capture { portion, .. } => Some(portion),
+            Self::Void => None,
+            Self::Adjust { added, .. } => added.as_ref(),
+        }
+    }
+}
+
+/// A linked chain, and the marks of its renewals by index.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct HoldChain {
+    pub transfers: Vec<Transfer>,
+    pub renewals: Vec<(usize, Renewal)>,
+    /// For an increase: the first holds, each with all that its leg has then captured or holds.
+    pub new_totals: Vec<Transfer>,
+}
+
+/// Everything that decides a chain.
+pub(super) struct HoldPlan<'a> {
+    pub change: &'a HoldChange,
+    /// As they were before the request was first booked.
+    pub legs: &'a [HoldHistory],
+    /// Twice as many as there are legs.
+    pub ids: &'a [TransferId],
+    /// The transfers of an earlier attempt that was booked or waits for approval.
+    pub earlier: &'a [Transfer],
+    pub now: TimestampNs,
+}
+
+impl HoldPlan<'_> {
+    pub fn chain(&self) -> Result<HoldChain, AuthError> {
+        let amounts = self.amounts()?;
+        let is_affected = |leg: &HoldHistory, amount: u128| {
+            amount > 0
+                || leg.is_open()
+                    && (self.change.is_final() || matches!(self.change, HoldChange::Adjust { .. }))
+        };
+        let legs = || self.legs.iter().zip(amounts.iter().copied());
+        // If nothing is open, the ledger says why.
+        let is_settled = !legs().any(|(leg, amount)| is_affected(leg, amount));
+        let mut chain = HoldChain::default();
+        if let HoldChange::Adjust { added: Some(_), .. } = self.change {
+            chain.new_totals = legs().map(|(leg, added)| new_total(leg, added)).collect();
+        }
+        let totals = account_totals(&chain.new_totals);
+        for (leg, amount) in legs().filter(|(leg, amount)| is_settled || is_affected(leg, *amount)) {
+            let hold = &leg.latest().hold;
+            let (posted, added) = match self.change {
+                HoldChange::Adjust { .. } => (0, amount),
+                _ => (amount, 0),
+            };
+            chain
+                .transfers
+                .push(resolution(hold, self.ids[chain.transfers.len()], posted));
+            let rest = hold.amount.0.saturating_sub(posted);
+            if !self.change.is_final() && leg.is_open() && (rest > 0 || posted == 0) {
+                let total = |side| totals.get(&side).copied().filter(|_| added > 0).unwrap_or(0);
+                let mark = Renewal {
+                    original: leg.first().id,
+                    added: Amount(added),
+                    total: Amount(
+                        total((hold.debit_account_id, true)).max(total((hold.credit_account_id, false))),
+                    ),
+                };
+                let id = self.ids[chain.transfers.len()];
+                chain.renewals.push((chain.transfers.len(), mark));
+                chain
+                    .transfers
+                    .push(self.renewal(leg, id, rest.checked_add(added))?);
+            }
+        }
+        let hold_count = self.legs.iter().map(|it| it.0.len()).sum::<usize>() + chain.renewals.len();
+        if !chain.renewals.is_empty() && hold_count.max(chain.transfers.len()) > EVENTS_PER_REQUEST_MAX {
+            return Err(self.cannot_renew("the payment would have more than 8190 holds"));
+        }
+        if let Some(last) = chain.transfers.last_mut() {
+            last.flags -= Flags::LINKED;
+        }
+        Ok(chain)
+    }
+
+    /// What each leg posts, or for an adjustment what it gains.
+    fn amounts(&self) -> Result<Vec<u128>, AuthError> {
+        let Some(portion) = self.change.portion() else {
+            return Ok(vec![0; self.legs.len()]);
+        };
+        let first_holds = Vec::from_iter(self.legs.iter().map(|it| *it.first()));
+        let names = Vec::from_iter(first_holds.iter().map(|it| it.id));
+        // An expired leg keeps its part, so that the request fails instead of booking less or charging another leg.
+        let remaining =
+            |leg: &HoldHistory| (leg.is_open() || leg.has_expired()).then(|| leg.latest().hold.amount.0);
+        let remaining = Vec::from_iter(self.legs.iter().map(remaining));
+        let amounts = match (self.change, portion.shares(&first_holds, &names)?) {
+            (_, None) => remaining,
+            (HoldChange::Adjust { .. }, Some(shares)) => spread(&shares, &remaining),
+            (_, Some(shares)) => self
+                .as_posted_earlier(&shares)
+                .unwrap_or_else(|| divide(&shares, &remaining)),
+        };
+        let checked = self.legs.iter().zip(amounts).map(|(leg, amount)| match amount {
+            None if self.change.is_final() && leg.is_open() => Err(portion.omission_of(leg.first())),
+            amount => Ok(amount.unwrap_or(0)),
+        });
+        checked.collect()
+    }
+
+    /// The division of an earlier attempt, if that satisfies the shares. Another capture may have changed a leg that it left alone.
+    fn as_posted_earlier(&self, shares: &[Share]) -> Option<Vec<Option<u128>>> {
+        let posts = self
+            .earlier
+            .iter()
+            .filter(|it| it.flags.contains(Flags::POST_PENDING_TRANSFER));
+        let posted: HashMap<TransferId, u128> = posts.map(|it| (it.pending_id, it.amount.0)).collect();
+        let mut amounts = vec![None; self.legs.len()];
+        for share in shares {
+            let mut sum = 0_u128;
+            for position in &share.positions {
+                let amount = posted
+                    .get(&self.legs[*position].latest().hold.id)
+                    .copied()
+                    .unwrap_or(0);
+                amounts[*position] = Some(amount);
+                sum = sum.checked_add(amount)?;
+            }
+            (sum == share.amount).then_some(())?;
+        }
+        Some(amounts)
+    }
+
+    fn renewal(
+        &self,
+        leg: &HoldHistory,
+        id: TransferId,
+        amount: Option<u128>,
+    ) -> Result<Transfer, AuthError> {
+        let hold = &leg.latest().hold;
+        if hold
+            .flags
+            .intersects(Flags::CLOSING_DEBIT | Flags::CLOSING_CREDIT)
+        {
+            return Err(self.cannot_renew("the hold closes an account"));
+        }
+        if leg.0.len() > RENEWALS_PER_LEG_MAX {
+            return Err(self.cannot_renew("the hold was already captured in part or adjusted 250 times"));
+        }
+        let timeout = match self.change {
+            HoldChange::Adjust {
+                timeout: Some(timeout),
+                ..
+            } => *timeout,
+            _ => (self.earlier.iter().find(|it| it.id == id))
+                .map_or_else(|| self.seconds_left(hold), |it| it.timeout),
+        };
+        Ok(Transfer {
+            id,
+            amount: Amount(amount.ok_or_else(|| self.cannot_renew("the hold would exceed 2^128 - 1"))?),
+            flags: Flags::PENDING | Flags::LINKED,
+            timeout,
+            timestamp: TimestampNs(0),
+            ..*hold
+        })
+    }
+
+    /// The timeout with which a renewal expires closest to when its hold would have.
+    fn seconds_left(&self, hold: &Transfer) -> u32 {
+        let age = (self.now.0.saturating_sub(hold.timestamp.0) + SECOND_NS / 2) / SECOND_NS;
+        let left = hold
+            .timeout
+            .saturating_sub(u32::try_from(age).unwrap_or(u32::MAX));
+        left.max(hold.timeout.min(1))
+    }
+
+    fn cannot_renew(&self, reason: &str) -> AuthError {
+        match self.change {
+            HoldChange::Adjust { .. } => {
+                AuthError::invalid_field("", format!("cannot be applied, because {reason}"))
+            }
+            _ => AuthError::invalid_field("/final", format!("cannot be false, because {reason}")),
+        }
+    }
+}
+
+/// Posts `amount` of a hold, or voids it if that is 0.
+fn resolution(hold: &Transfer, id: TransferId, amount: u128) -> Transfer {
+    let kind = match amount {
+        0 => Flags::VOID_PENDING_TRANSFER,
+        _ => Flags::POST_PENDING_TRANSFER,
+    };
+    Transfer {
+        id,
+        pending_id: hold.id,
+        amount: Amount(amount),
+        flags: kind | Flags::LINKED,
+        timeout: 0,
+        timestamp: TimestampNs(0),
+        ..*hold
+    }
+}
+
+fn new_total(leg: &HoldHistory, added: u128) -> Transfer {
+    let held = leg.is_open().then(|| leg.latest().hold.amount.0);
+    let parts = leg.posts().map(|it| it.row.transfer.amount.0).chain(held);
+    Transfer {
+        amount: Amount(parts.fold(added, u128::saturating_add)),
+        ..*leg.first()
+    }
+}
+
+/// By account, and by whether it is debited.
+fn account_totals(legs: &[Transfer]) -> HashMap<(AccountId, bool), u128> {
+    let mut totals = HashMap::default();
+    for leg in legs {
+        for side in [(leg.debit_account_id, true), (leg.credit_account_id, false)] {
+            let total: &mut u128 = totals.entry(side).or_default();
+            *total = total.saturating_add(leg.amount.0);
+        }
+    }
+    totals
+}

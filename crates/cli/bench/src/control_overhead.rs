@@ -4,11 +4,14 @@
 use super::{BenchArgs, BenchReport, workloads};
 use crate::target::ServerEndpoint;
 use crate::tls_overhead::median;
+use crate::traffic;
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use remote::admin_client::AdminClient;
 use serde_json::json;
 use std::time::{Duration, Instant};
+use tonic::transport::Channel;
+use wire::v1::ledger_client::LedgerClient;
 
 const ROUNDS: usize = 5;
 
@@ -51,6 +54,24 @@ pub fn configure(args: &BenchArgs, endpoint: &ServerEndpoint) -> Result<()> {
     }
     if args.named_payments {
         enable_screening_and_monitoring(&client)?;
+    }
+    Ok(())
+}
+
+pub async fn open_overdraft_accounts(
+    client: &mut LedgerClient<Channel>,
+    endpoint: &ServerEndpoint,
+) -> Result<()> {
+    let flags = ledger::AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS.bits().into();
+    let ids = 1..=traffic::ACCOUNT_COUNT;
+    let accounts = Vec::from_iter(ids.clone().map(|id| wire::v1::Account {
+        flags,
+        ..traffic::account(id)
+    }));
+    workloads::send_accounts(client, &accounts).await?;
+    let (admin, limit) = (endpoint.admin_client()?, json!({ "limit": u64::MAX.to_string() }));
+    for id in ids {
+        admin.put(&format!("/v1/accounts/{id}/overdraft"), &limit)?;
     }
     Ok(())
 }

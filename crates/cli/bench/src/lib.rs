@@ -75,6 +75,9 @@ pub struct BenchArgs {
     /// Whether the accounts have limits. By default, they have none.
     #[arg(long, value_enum, conflicts_with = "address")]
     pub limits: Option<LimitMode>,
+    /// Give every account `debits_must_not_exceed_credits` and an overdraft limit, which it draws on but never reaches.
+    #[arg(long, conflicts_with_all = ["address", "accounts"])]
+    pub overdrafts: bool,
     /// Gives each transfer of `batch` about 100 bytes of metadata, and chooses how that is encrypted.
     #[arg(long, value_enum, conflicts_with = "limits")]
     pub privacy: Option<PrivacyMode>,
@@ -312,6 +315,10 @@ pub fn run(args: &BenchArgs) -> Result<bool> {
     ensure!(
         supports_names || !args.named_payments,
         "--named-payments needs --workload batch or batch-random"
+    );
+    ensure!(
+        supports_names || !args.overdrafts,
+        "--overdrafts needs --workload batch or batch-random"
     );
     let is_real = args.workload == Workload::RealPayments;
     let own_flags = args.real_payments.flags();

@@ -87,6 +87,9 @@ impl<'a> Bench<'a> {
             None if args.address.is_some() => {
                 crate::payments::open_accounts(&mut client, ACCOUNT_COUNT).await?
             }
+            None if args.overdrafts => {
+                crate::control_overhead::open_overdraft_accounts(&mut client, server.endpoint()).await?
+            }
             None => create_accounts(&mut client, 1, ACCOUNT_COUNT).await?,
         }
         crate::control_overhead::configure(args, server.endpoint())?;
@@ -244,6 +247,9 @@ pub fn command_to_repeat(args: &BenchArgs) -> String {
     }
     if args.floor {
         command += " --floor";
+    }
+    if args.overdrafts {
+        command += " --overdrafts";
     }
     if args.system_calls {
         command += " --system-calls";

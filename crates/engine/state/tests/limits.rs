@@ -180,7 +180,9 @@ fn a_prepared_chain_counts_once_and_its_abort_gives_back_exactly_that() {
             credit: false,
             sender: false,
         };
-        usage.admit(compliance, ActorId(1), candidate, sides).unwrap();
+        usage
+            .admit(compliance, ActorId(1), candidate, None, sides)
+            .unwrap();
     }
     usage.commit();
     let mut usage = restore(&usage);

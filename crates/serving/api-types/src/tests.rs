@@ -62,7 +62,7 @@ fn types_match_their_hand_written_schemas() {
     check::<transfers::TransferResults>("TransferResults");
     check::<transfers::TransferResult>("TransferResult");
     check::<transactions::Posting>("Posting");
-    check::<transactions::NewPosting>("NewPosting");
+    check::<transactions::PostingInput>("PostingInput");
     check::<transactions::CreateTransaction>("CreateTransaction");
     check::<transactions::TransactionResult>("TransactionResult");
     check::<transactions::StoredTransaction>("StoredTransaction");

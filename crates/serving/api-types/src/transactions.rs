@@ -19,7 +19,7 @@ pub struct Posting {
 /// A posting in a request. It has either an id or a number, and either a ledger or a currency.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct NewPosting {
+pub struct PostingInput {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub account_id: Option<Decimal>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -32,7 +32,7 @@ pub struct NewPosting {
     pub amount: Decimal,
 }
 
-impl From<&Posting> for NewPosting {
+impl From<&Posting> for PostingInput {
     fn from(posting: &Posting) -> Self {
         Self {
             account_id: Some(posting.account_id),
@@ -52,7 +52,7 @@ pub struct CreateTransaction {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<Id>,
     pub code: u16,
-    pub postings: Vec<NewPosting>,
+    pub postings: Vec<PostingInput>,
     /// For the postings that have neither a ledger nor a currency.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub currency: Option<String>,

@@ -11,6 +11,8 @@ mod hledger;
 mod journal_files;
 mod keys;
 mod lifetime_caps;
+mod order_model;
+mod orders;
 mod parties;
 mod planted;
 mod pruning;

@@ -109,6 +109,9 @@ impl Inputs {
             let result = post("/v1/transactions", payout)["result"].to_string();
             assert!(result.contains("committed"), "{result}");
         }
+        let mut adjustable = inputs.payout_to(HOLD + 3, items / 2 - 1);
+        adjustable["pending"] = json!(true);
+        post("/v1/transactions", adjustable);
         let query = json!({ "limit": 1, "code": 3 });
         inputs.payout_leg = post("/v1/transfers/query", query)["transfers"][0]["id"]
             .as_str()
@@ -167,6 +170,7 @@ impl Inputs {
             "refundTransaction" => (PAYOUT + 1).to_string(),
             "captureTransaction" => HOLD.to_string(),
             "voidTransaction" => (HOLD + 1).to_string(),
+            "adjustTransaction" => (HOLD + 3).to_string(),
             "trialBalance" => LEDGER.to_string(),
             _ => PAYER.to_string(),
         }
@@ -203,6 +207,7 @@ impl Inputs {
             "refundTransaction" => follow_up(2),
             "captureTransaction" => follow_up(3),
             "voidTransaction" => follow_up(4),
+            "adjustTransaction" => json!({ "id": (HOLD + 105).to_string(), "add_amount": 1_000 }),
             "describeAccounts" => {
                 let label = |id: u128| json!({ "id": id.to_string(), "name": "n".repeat(128), "aliases": list(0..8, |it| json!(format!("{id:a>60}{it}"))) });
                 json!({ "accounts": Value::from_iter(self.payees().take(self.items / 9).map(label)) })

@@ -47,10 +47,14 @@ impl Bank {
         ));
         let model = &mut self.model;
         model.frozen.extend(&model.marks[mark].frozen);
+        for (account, limit) in &mut model.overdrafts {
+            *limit = (*limit).min(model.marks[mark].overdrafts.get(account).copied().unwrap_or(0));
+        }
         // The later marks come back during the replay, when all restrictions are in force.
-        model.marks[mark + 1..]
-            .iter_mut()
-            .for_each(|it| it.frozen.clone_from(&model.frozen));
+        for later in &mut model.marks[mark + 1..] {
+            later.frozen.clone_from(&model.frozen);
+            later.overdrafts.clone_from(&model.overdrafts);
+        }
         output
     }
 

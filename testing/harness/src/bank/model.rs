@@ -65,6 +65,8 @@ pub struct Mark {
     pub transfer: u128,
     /// A restore brings these freezes back, because it undoes their lifting.
     pub frozen: BTreeSet<u128>,
+    /// A restore undoes every later increase of these limits.
+    pub overdrafts: BTreeMap<u128, u64>,
 }
 
 /// A customer whose name is in a label and in the text of a transaction.
@@ -81,6 +83,8 @@ pub struct Model {
     /// Every acknowledged posting, by id.
     pub posted: BTreeMap<u128, Payment>,
     pub open_holds: Vec<Payment>,
+    /// The overdraft limit in force for each customer who has ever had one.
+    pub overdrafts: BTreeMap<u128, u64>,
     pub refundable: Vec<Payment>,
     pub refunded: Vec<u128>,
     /// The ids that were refused or cancelled.
@@ -273,6 +277,7 @@ impl Bank {
         self.model.marks.push(Mark {
             transfer: payment.id,
             frozen: self.model.frozen.clone(),
+            overdrafts: self.model.overdrafts.clone(),
         });
     }
 
@@ -305,14 +310,21 @@ impl Bank {
             .sum()
     }
 
+    /// What a customer can pay without the overdraft.
     pub fn available(&self, customer: u128) -> u64 {
         let [debits, credits] = self.totals(customer);
-        credits - debits - self.reserved(customer)
+        credits.saturating_sub(debits + self.reserved(customer))
+    }
+
+    pub fn available_with_overdraft(&self, customer: u128) -> u64 {
+        let [debits, credits] = self.totals(customer);
+        let limit = self.model.overdrafts.get(&customer).unwrap_or(&0);
+        (credits + limit).saturating_sub(debits + self.reserved(customer))
     }
 
     /// Whether the ledger must accept a customer's payment now. Otherwise it must refuse it.
     pub fn may_pay(&self, payment: &Payment) -> bool {
-        payment.amount <= self.available(payment.debit)
+        payment.amount <= self.available_with_overdraft(payment.debit)
             && !self.model.frozen.contains(&payment.debit)
             && !self.model.frozen.contains(&payment.credit)
     }

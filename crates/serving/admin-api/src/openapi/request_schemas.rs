@@ -162,7 +162,7 @@ pub(super) fn posting_fields() -> Vec<Field> {
     ]
 }
 
-pub(super) fn new_posting_schema() -> Value {
+pub(super) fn posting_input_schema() -> Value {
     let mut required = posting_fields();
     let optional = vec![
         ("account_id", id("The account.")),

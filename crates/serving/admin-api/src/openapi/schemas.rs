@@ -11,7 +11,7 @@ use crate::openapi::fields::{
 };
 use crate::openapi::node_schemas::node_schemas;
 use crate::openapi::request_schemas::{
-    METADATA_DESCRIPTION, new_event_schemas, new_posting_schema, own_reference, posting_fields,
+    METADATA_DESCRIPTION, new_event_schemas, own_reference, posting_fields, posting_input_schema,
     query_schemas, user_data_fields,
 };
 use api_types::payments::PAYMENT_STATES;
@@ -585,7 +585,7 @@ fn transaction_schemas() -> Vec<Field> {
                 vec![],
             ),
         ),
-        ("NewPosting", new_posting_schema()),
+        ("PostingInput", posting_input_schema()),
         (
             "CreateTransaction",
             request_schema(
@@ -593,7 +593,7 @@ fn transaction_schemas() -> Vec<Field> {
                 vec![
                     (
                         "postings",
-                        request_array_of("NewPosting", "The debits and credits."),
+                        request_array_of("PostingInput", "The debits and credits."),
                     ),
                     (
                         "code",

@@ -6,24 +6,24 @@ use crate::transactions::{available, hold_sale, post, send_with_key, transaction
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-fn by_account(amounts: &[(u128, u32)]) -> Value {
+pub fn by_account(amounts: &[(u128, u32)]) -> Value {
     let item = |(account, amount): &(u128, u32)| json!({ "account_id": account, "amount": amount });
     amounts.iter().map(item).collect()
 }
 
-async fn get(bank: &Bank, path: &str) -> Value {
+pub async fn get(bank: &Bank, path: &str) -> Value {
     bank.get(&bank.root_key, &format!("/v1/{path}")).await.ok()
 }
 
 /// The state of a transaction, then what is held, captured, refunded and refundable.
-async fn progress(bank: &Bank, id: u32) -> String {
+pub async fn progress(bank: &Bank, id: u32) -> String {
     let shown = get(bank, &format!("transactions/{id}")).await;
     let amounts = ["held", "captured", "refunded", "refundable"].map(|it| &shown["totals"][0][it]);
     let texts = std::iter::once(&shown["state"]).chain(amounts);
     Vec::from_iter(texts.map(|it| it.as_str().unwrap())).join(" ")
 }
 
-async fn postings(bank: &Bank, id: u32) -> Value {
+pub async fn postings(bank: &Bank, id: u32) -> Value {
     let shown = get(bank, &format!("transactions/{id}")).await;
     let all = shown["postings"].as_array().unwrap().iter();
     all.map(|it| json!([it["side"], it["amount"]])).collect()
@@ -190,4 +190,103 @@ async fn a_refund_id_refunds_once_whatever_the_route() {
     // The id of the transfer that funded the wallet is no refund's.
     assert_eq!(refund("transactions/7/refunds", 1).await, "201 booked");
     assert_eq!(available(&bank).await, "21");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn account_numbers_and_currency_codes_stand_for_ids_and_ledgers() {
+    const IBAN: &str = "DE89370400440532013000";
+    let bank = bank_with_wallet().await;
+    bank.put(&bank.root_key, "/v1/ledgers/978", json!({ "currency": "EUR" }))
+        .await
+        .ok();
+    bank.put(
+        &bank.root_key,
+        "/v1/accounts/2/number",
+        json!({ "account_number": IBAN }),
+    )
+    .await
+    .ok();
+    let sale = |id: u32, credit: Value| {
+        let mut credit = credit;
+        (credit["side"], credit["amount"]) = (json!("credit"), json!(10));
+        let debit = json!({ "account_id": WALLET, "side": "debit", "amount": 10 });
+        json!({ "id": id, "code": 1, "currency": "eur", "postings": [debit, credit] })
+    };
+    #[rustfmt::skip]
+    let cases = [
+        (7, json!({}), "400 /postings/1/account_id"),
+        (7, json!({ "account_id": 2, "account_number": IBAN }), "400 /postings/1/account_number"),
+        (7, json!({ "account_id": 2, "ledger": 978, "currency": "EUR" }), "400 /postings/1/currency"),
+        (7, json!({ "account_id": 2, "currency": "CHF" }), "400 /postings/1/currency"),
+        (7, json!({ "account_number": "DE89370400440532013001" }), "400 /postings/1/account_number"),
+        (6, json!({ "account_number": "unknown-1" }), "200 credit_account_not_found"),
+        (7, json!({ "account_number": "de89 3704 0044 0532 0130 00" }), "200 committed"),
+        (7, json!({ "account_id": 2, "ledger": 978 }), "200 already_committed"),
+    ];
+    for (id, credit, expected) in cases {
+        assert_eq!(
+            post(&bank, "transactions", sale(id, credit.clone())).await,
+            expected,
+            "{credit}"
+        );
+    }
+    for (number, expected) in [
+        ("unknown-1", "400 /accounts/0/account_number"),
+        (IBAN, "201 booked"),
+    ] {
+        let refund = json!({ "id": 8, "accounts": [{ "account_number": number, "amount": 4 }] });
+        assert_eq!(post(&bank, "transactions/7/refunds", refund).await, expected);
+    }
+    assert_eq!(progress(&bank, 7).await, "partly_refunded 0 10 4 6");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_subscribers_get_one_event_for_each_change_of_an_order() {
+    let bank = bank_with_wallet().await;
+    hold_sale(&bank).await;
+    post(
+        &bank,
+        "transactions/7/capture",
+        json!({ "id": 8, "amount": 40, "final": false }),
+    )
+    .await;
+    post(&bank, "transactions/7/void", json!({ "id": 9 })).await;
+    post(&bank, "transactions/7/reversal", json!({ "id": 10 })).await;
+    assert!(
+        !get(&bank, "events")
+            .await
+            .to_string()
+            .contains("transaction.updated")
+    );
+    let (mut position, mut seen, mut ids) = (
+        "since=1".to_owned(),
+        Vec::new(),
+        std::collections::BTreeSet::new(),
+    );
+    loop {
+        let page = get(
+            &bank,
+            &format!("events?types=transaction.updated,hold.voided&limit=1&{position}"),
+        )
+        .await;
+        for event in page["events"].as_array().unwrap() {
+            let order = &event["data"]["transaction"];
+            seen.push(json!([order["id"], order["state"], order["totals"][0]["held"]]));
+            assert!(ids.insert(event["id"].to_string()));
+        }
+        if page["has_more"] == false {
+            break;
+        }
+        position = format!("cursor={}", page["cursor"].as_str().unwrap());
+    }
+    let void = json!([null, null, null]);
+    let expected = json!([
+        ["7", "held", "100"],
+        ["7", "held", "60"],
+        void,
+        void,
+        ["7", "booked", "0"],
+        ["7", "refunded", "0"]
+    ]);
+    assert_eq!(json!(seen), expected);
 }

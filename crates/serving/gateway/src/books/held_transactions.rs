@@ -154,13 +154,13 @@ impl Gateway {
         match earlier.first() {
             Some(first) => legs.iter_mut().for_each(|it| it.rewind_to_before(first)),
             None if asked.change.is_final() => {}
-            None => earlier = self.proposed_transfers(asked),
+            None => earlier = self.transfers_proposed_earlier(asked),
         }
         Ok((asked.chain(&legs, &earlier)?, own))
     }
 
     /// What the caller has already proposed under this id. A retry must be the same request, although time has passed.
-    fn proposed_transfers(&self, asked: &HoldRequest<'_>) -> Vec<Transfer> {
+    fn transfers_proposed_earlier(&self, asked: &HoldRequest<'_>) -> Vec<Transfer> {
         let (controls, maker) = (self.node.controls(), asked.request.caller.actor_id().0);
         let mut own = controls.proposals().filter(|it| u128::from(it.maker) == maker);
         let found = own.rfind(|it| {

@@ -72,9 +72,8 @@ impl Gateway {
             .zip(self.account_facts(request.deadline, &ids).await?)
         {
             let ledger = &mut postings[index].ledger;
-            if let Some(facts) = facts.filter(|it| currencies.get(&it.ledger.0) == currencies.get(&ledger.0))
-            {
-                *ledger = facts.ledger;
+            if let Some(facts) = facts.filter(|it| currencies.get(&it.ledger) == currencies.get(&ledger.0)) {
+                *ledger = LedgerId(facts.ledger);
             }
         }
         Ok(())

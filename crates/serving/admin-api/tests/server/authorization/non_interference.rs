@@ -735,6 +735,26 @@ impl Transcript<'_> {
                     json!({ "id": 50_000 + id }),
                 ),
                 (
+                    "adjustTransaction",
+                    format!("transactions/{id}/adjust"),
+                    json!({ "id": 70_000 + id, "timeout": 60 }),
+                ),
+                (
+                    "adjustTransfer",
+                    format!("transfers/{id}/adjust"),
+                    json!({ "id": 80_000 + id, "add_amount": 1 }),
+                ),
+                (
+                    "captureTransfer",
+                    format!("transfers/{id}/capture"),
+                    json!({ "id": 90_000 + id, "amount": 1, "final": false }),
+                ),
+                (
+                    "voidTransfer",
+                    format!("transfers/{id}/void"),
+                    json!({ "id": 100_000 + id }),
+                ),
+                (
                     "refundTransaction",
                     format!("transactions/{id}/refunds"),
                     json!({ "id": 60_000 + id }),

@@ -7,10 +7,10 @@ use crate::tls_overhead::median;
 use crate::traffic;
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
+use connect::grpc::Channel;
 use remote::admin_client::AdminClient;
 use serde_json::json;
 use std::time::{Duration, Instant};
-use tonic::transport::Channel;
 use wire::v1::ledger_client::LedgerClient;
 
 const ROUNDS: usize = 5;

@@ -272,6 +272,7 @@ hold-days = Days until it expires
 hold-days-hint = With 0, the hold never expires.
 hold-resolved-at = Ended
 hold-resolved-by = Ended by transfer
+hold-renewed-by = Continued as hold
 capture-hold = Capture the hold
 capture-hint = Whatever you do not capture is released.
 void-hold = Release the hold

@@ -269,6 +269,7 @@ hold-days = Мерзімі, күн
 hold-days-hint = 0 болса, резерв мерзімсіз.
 hold-resolved-at = Аяқталды
 hold-resolved-by = Аяқтаған аударым
+hold-renewed-by = Жалғастырған резерв
 capture-hold = Есептен шығару
 capture-hint = Қалған сома резервтен шығарылады.
 void-hold = Резервті алу

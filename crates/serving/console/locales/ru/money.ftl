@@ -269,6 +269,7 @@ hold-days = Срок, дней
 hold-days-hint = При 0 блокировка бессрочная.
 hold-resolved-at = Завершена
 hold-resolved-by = Завершена переводом
+hold-renewed-by = Продолжена блокировкой
 capture-hold = Списать
 capture-hint = Остаток будет разблокирован.
 void-hold = Снять блокировку

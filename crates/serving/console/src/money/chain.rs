@@ -12,7 +12,7 @@ use std::collections::{HashMap, HashSet};
 #[derive(Default)]
 pub(super) struct Chain {
     pub(super) legs: Vec<StoredTransfer>,
-    /// The legs, with the capture or void in place of each resolved hold.
+    /// The legs, with all captures and voids in place of each hold, and then its renewal if that is still open.
     pub(super) settled: Vec<StoredTransfer>,
     /// Absent for a lone transfer, and if it could not be read.
     pub(super) payment: Option<Payment>,
@@ -50,13 +50,18 @@ impl Chain {
         let (known, mut seen) = (chain.payment_transfers(), HashSet::new());
         for &id in ids {
             let leg = details(v, &known, id).await?;
-            let resolved_by = leg.hold.as_ref().and_then(|hold| hold.resolved_by);
-            let settled = match resolved_by {
-                Some(id) => details(v, &known, id).await?,
-                None => leg.clone(),
-            };
-            if seen.insert(settled.id) {
-                chain.settled.push(settled);
+            // A renewal belongs to the held payment, and not to the capture or adjustment that placed it.
+            let mut next = leg.facts.renewal_of.is_none().then(|| leg.clone());
+            while let Some(current) = next.take() {
+                let hold = current.hold.as_ref();
+                if let Some(id) = hold.and_then(|it| it.renewed_by) {
+                    next = Some(details(v, &known, id).await?);
+                }
+                let settled = match hold.and_then(|it| it.resolved_by) {
+                    Some(id) => details(v, &known, id).await?,
+                    None => current,
+                };
+                chain.settled.extend(seen.insert(settled.id).then_some(settled));
             }
             chain.legs.push(leg);
         }
@@ -73,12 +78,16 @@ impl Chain {
             .collect()
     }
 
+    pub(super) fn open_holds(&self) -> impl Iterator<Item = &StoredTransfer> {
+        self.settled.iter().filter(|it| is_open(it))
+    }
+
     pub(super) fn is_held(&self) -> bool {
-        !self.legs.is_empty() && self.legs.iter().all(is_open)
+        self.legs.iter().all(|it| it.has_flag("pending")) && self.open_holds().next().is_some()
     }
 
     pub(super) fn is_reversible(&self) -> bool {
-        !self.legs.iter().any(is_open) && self.settled.iter().any(|it| refundable(it) > 0)
+        self.settled.iter().any(|it| refundable(it) > 0)
     }
 }
 

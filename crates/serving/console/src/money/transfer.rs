@@ -240,7 +240,14 @@ fn facts(v: &Visitor, directory: &Directory, transfer: &StoredTransfer) -> Vec<(
             t!(v, "hold-resolved-by"),
             related(hold.and_then(|it| it.resolved_by)),
         ),
-        (t!(v, "hold"), related(Some(transfer.pending_id))),
+        (
+            t!(v, "hold-renewed-by"),
+            related(hold.and_then(|it| it.renewed_by)),
+        ),
+        (
+            t!(v, "hold"),
+            related(transfer.facts.renewal_of.or(Some(transfer.pending_id))),
+        ),
         (t!(v, "refund-of"), related(transfer.facts.refund_of)),
         (t!(v, "transfer-refunded"), money(refunds.map(|it| it.refunded))),
         (t!(v, "money-code"), html! { (transfer.code) }),
@@ -292,11 +299,7 @@ pub(super) async fn show_transaction(v: Visitor, Path(id): Path<String>, params:
         .first()
         .map(|it| it.facts.clone())
         .unwrap_or_default();
-    let expiry = chain
-        .legs
-        .iter()
-        .filter(|it| is_open(it))
-        .find_map(|it| it.hold.as_ref()?.expires_at);
+    let expiry = chain.open_holds().find_map(|it| it.hold.as_ref()?.expires_at);
     let facts = ui::facts(&[
         (
             t!(v, "money-description"),

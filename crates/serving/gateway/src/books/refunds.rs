@@ -316,13 +316,22 @@ impl Gateway {
     /// the other kind would use, if that is still unused.
     ///
     /// # Errors
-    /// [`AuthError::RefundIdUsed`] if a refund has used it.
+    /// [`AuthError::RefundIdUsed`] if a refund has used it, or waits for approval under it.
     async fn id_of_other_route(
         &self,
         request: Request<'_>,
         plan: &RefundPlan,
     ) -> Result<Option<TransferId>, AuthError> {
         let id = TransferId(plan.transaction.unwrap_or_else(|| self.leg_id(plan.ids[0].0, 0)));
+        let (controls, now) = (self.node.controls(), self.node.ledger_time());
+        let begins_with_id =
+            |it: &controls::Proposal| it.stored_transfers().first().is_some_and(|first| first.id == id);
+        if controls
+            .proposals()
+            .any(|it| begins_with_id(it) && it.is_open(now))
+        {
+            return Err(AuthError::RefundIdUsed);
+        }
         match self.transfer_records(request.deadline, &[id]).await?.pop() {
             Some(TransferRecord::Unused) => Ok(Some(id)),
             Some(TransferRecord::Applied(other, _)) => {

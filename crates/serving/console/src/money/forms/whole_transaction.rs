@@ -2,13 +2,13 @@
 
 use super::transaction::summary;
 use super::{Change, Check, Draft, MoneyForm, Plan};
-use crate::money::chain::{Chain, WholeTransaction, is_open, refundable};
+use crate::money::chain::{Chain, WholeTransaction, refundable};
 use crate::money::transfers::{self, own_facts};
 use crate::ui::Field;
 use crate::visitor::Visitor;
 use api_types::accounts::Side;
 use api_types::transactions::{CaptureTransaction, CreateTransaction, Posting, VoidTransaction};
-use api_types::transfers::CreateReversal;
+use api_types::transfers::{CreateReversal, StoredTransfer};
 use api_types::values::{Decimal, Id, Metadata};
 use maud::{Markup, html};
 use std::collections::BTreeMap;
@@ -55,10 +55,10 @@ fn net_postings(postings: &[Posting]) -> Vec<Posting> {
     net.filter(|posting| posting.amount.0 > 0).collect()
 }
 
-fn all_legs(draft: &Draft, chain: &Chain) -> Markup {
+fn all_legs(draft: &Draft, legs: &[StoredTransfer]) -> Markup {
     html! {
         p { (t!(draft.v, "transaction-all-legs")) }
-        (transfers::table(&draft.v, &draft.directory, &t!(draft.v, "transfers"), &chain.legs))
+        (transfers::table(&draft.v, &draft.directory, &t!(draft.v, "transfers"), legs))
     }
 }
 
@@ -73,7 +73,7 @@ pub(super) fn date_field(draft: &Draft) -> Field {
 pub(super) fn reversal_fields(draft: &Draft, chain: &Chain) -> Markup {
     html! {
         p { (t!(draft.v, "reversal-hint")) }
-        (all_legs(draft, chain))
+        (all_legs(draft, &chain.legs))
         (draft.description_field())
         (date_field(draft))
     }
@@ -104,7 +104,7 @@ pub(super) fn reversal_plan(
     let check = match chain.legs.first() {
         None => Check::Refused("hidden_legs"),
         Some(leg) if leg.facts.refund_of.is_some() => Check::Refused("transfer_is_a_refund"),
-        _ if chain.legs.iter().any(is_open) => Check::Refused("transfer_not_refundable"),
+        _ if postings.is_empty() && chain.is_held() => Check::Refused("transfer_not_refundable"),
         _ if postings.is_empty() => Check::Refused("exceeds_refundable_amount"),
         _ if net.is_empty() => Check::Nothing,
         Some(leg) => Check::Transaction(Box::new(CreateTransaction {
@@ -156,9 +156,14 @@ impl MoneyForm for Reversal {
     }
 }
 
-fn resolution_plan(draft: &Draft, held: &WholeTransaction, request: Change, done: &'static str) -> Plan {
+fn resolution_plan(draft: &mut Draft, held: &WholeTransaction, request: Change, done: &'static str) -> Plan {
+    let open = Vec::from_iter(held.chain.open_holds().cloned());
+    // Without open holds, this is a repeat or will be refused. Otherwise they must be the previewed ones.
+    if !open.is_empty() {
+        draft.preview_again_if_changed(Vec::from_iter(open.iter().map(|it| it.amount.to_string())).join(" "));
+    }
     Plan {
-        summary: all_legs(draft, &held.chain),
+        summary: all_legs(draft, &open),
         check: Check::Nothing,
         requests: vec![request],
         result: format!("transactions/{}", held.transaction.id),

@@ -7,8 +7,11 @@ from pathlib import Path
 from typing import Any
 
 OPERATIONS = {
+    "adjustTransaction",
+    "adjustTransfer",
     "cancelTransfers",
     "captureTransaction",
+    "captureTransfer",
     "createAccounts",
     "createTransaction",
     "createTransfers",
@@ -36,9 +39,11 @@ OPERATIONS = {
     "reverseTransaction",
     "reverseTransfer",
     "rotateWebhookSecret",
+    "setOverdraft",
     "testWebhook",
     "updateWebhook",
     "voidTransaction",
+    "voidTransfer",
 }
 
 

@@ -99,14 +99,14 @@ class Node:
     def _connect(self) -> http.client.HTTPConnection:
         return http.client.HTTPConnection(self.address, timeout=HANG_GUARD_S)
 
-    def find(self, path: str, body: Json | None = None) -> Json | None:
-        """Sends a GET, or a POST if there is a body. Returns None for 404."""
+    def find(self, path: str, body: Json | None = None, method: str = "POST") -> Json | None:
+        """Sends a GET, or `method` if there is a body. Returns None for 404."""
         headers = {"Content-Type": "application/json"} | (
             {"Authorization": f"Bearer {self.key}"} if self.key else {}
         )
         connection = self._connect()
         try:
-            connection.request("POST" if body else "GET", path, json.dumps(body) if body else None, headers)
+            connection.request(method if body else "GET", path, json.dumps(body) if body else None, headers)
             response = connection.getresponse()
             document: Json = json.load(response)
         finally:
@@ -114,8 +114,8 @@ class Node:
         require(response.status in (200, 404), f"the node answered {path} with {document}")
         return document if response.status == 200 else None
 
-    def call(self, path: str, body: Json | None = None) -> Json:
-        document = self.find(path, body)
+    def call(self, path: str, body: Json | None = None, method: str = "POST") -> Json:
+        document = self.find(path, body, method)
         if document is None:
             raise CheckError(f"the node answered {path} with 404")
         return document

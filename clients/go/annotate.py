@@ -48,6 +48,14 @@ for reference in specification["paths"]["/v1/accounts/{id}/transfers"]["get"]["p
             history[parameter["name"]]["x-go-type-skip-optional-pointer"] = False
 schemas["QueryAccountTransfers"] = {"description": "Filters an account's transfers.", "properties": history}
 
+# One struct serves requests and responses, because an omitted field is the zero value.
+schemas["Posting"] = schemas.pop("PostingInput")
+schemas["Posting"]["description"] = (
+    "One debit or credit. A request needs AccountID or AccountNumber, and Ledger or Currency unless the "
+    "transaction has a Currency. A response has AccountID and Ledger."
+)
+schemas["CreateTransaction"]["properties"]["postings"]["items"] = {"$ref": "#/components/schemas/Posting"}
+
 for name in UNUSED:
     del schemas[name]
 for schema in schemas.values():
@@ -66,6 +74,8 @@ for name in ("AccountAmount", "TransferAmount"):
     }
 # For these fields, 0 or an empty list means something other than omitting them.
 schemas["RotateWebhookSecret"]["properties"]["overlap_hours"]["x-go-type-skip-optional-pointer"] = False
+schemas["CaptureTransaction"]["properties"]["final"]["x-go-type-skip-optional-pointer"] = False
+schemas["AdjustHold"]["properties"]["timeout"]["x-go-type-skip-optional-pointer"] = False
 KEEPS_EMPTY_LIST = {"x-omitempty": False, "x-omitzero": True}
 schemas["UpdateWebhook"]["properties"]["types"] |= KEEPS_EMPTY_LIST
 for name in ("CaptureTransaction", "RefundTransaction"):

@@ -75,7 +75,8 @@ func (c ResultCode) isConflict() bool { return strings.HasPrefix(string(c), "exi
 // isProvisional reports that a refusal leaves the id free although its cause can pass, so that a delayed attempt can
 // still succeed.
 func (c ResultCode) isProvisional() bool {
-	return c == "transfer_not_refundable" || strings.HasPrefix(string(c), "overflows_")
+	return c == "transfer_not_refundable" || c == ResultCodeExceedsPendingTransferAmount ||
+		strings.HasPrefix(string(c), "overflows_")
 }
 
 // InvalidError reports a request that a retry cannot fix: it is malformed, is not permitted, or names no record.

@@ -1,6 +1,7 @@
 package shanraq
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"net/http"
@@ -17,7 +18,7 @@ func (c *Client) Reverse(ctx context.Context, transferID Uint128, reversal Creat
 }
 
 // CaptureTransaction posts a held transaction, and returns the capture's id. It posts everything if Amount, Accounts
-// and Transfers are nil.
+// and Transfers are nil. With Final set to new(false), the rest stays held.
 func (c *Client) CaptureTransaction(ctx context.Context, transactionID Uint128, capture CaptureTransaction) (Uint128, error) {
 	if err := checkAmounts(capture.ID, capture.Accounts, capture.Transfers); err != nil {
 		return capture.ID, err
@@ -28,6 +29,36 @@ func (c *Client) CaptureTransaction(ctx context.Context, transactionID Uint128, 
 // VoidTransaction releases a held transaction, and returns the void's id.
 func (c *Client) VoidTransaction(ctx context.Context, transactionID Uint128, void VoidTransaction) (Uint128, error) {
 	return c.followUp(ctx, "/v1/transactions/"+transactionID.String()+"/void", transactionID, &void, &void.ID)
+}
+
+// AdjustTransaction increases or extends a held transaction, and returns the adjustment's id.
+func (c *Client) AdjustTransaction(ctx context.Context, transactionID Uint128, adjustment AdjustHold) (Uint128, error) {
+	if err := checkAmounts(adjustment.ID, adjustment.AddAccounts, nil); err != nil {
+		return adjustment.ID, err
+	}
+	return c.followUp(ctx, "/v1/transactions/"+transactionID.String()+"/adjust", transactionID, &adjustment, &adjustment.ID)
+}
+
+// CaptureTransfer is [Client.CaptureTransaction] for one hold. Unlike [Client.Capture], it also works after an earlier
+// capture or an adjustment. The id that it returns is a transaction's.
+func (c *Client) CaptureTransfer(ctx context.Context, holdID Uint128, capture CaptureTransaction) (Uint128, error) {
+	if err := checkAmounts(capture.ID, capture.Accounts, capture.Transfers); err != nil {
+		return capture.ID, err
+	}
+	return c.followUp(ctx, "/v1/transfers/"+holdID.String()+"/capture", holdID, &capture, &capture.ID)
+}
+
+// VoidTransfer releases what remains of a hold. Unlike [Client.Void], it also works after a capture or an adjustment.
+func (c *Client) VoidTransfer(ctx context.Context, holdID Uint128, void VoidTransaction) (Uint128, error) {
+	return c.followUp(ctx, "/v1/transfers/"+holdID.String()+"/void", holdID, &void, &void.ID)
+}
+
+// AdjustTransfer increases or extends a hold, and returns the adjustment's id.
+func (c *Client) AdjustTransfer(ctx context.Context, holdID Uint128, adjustment AdjustHold) (Uint128, error) {
+	if err := checkAmounts(adjustment.ID, adjustment.AddAccounts, nil); err != nil {
+		return adjustment.ID, err
+	}
+	return c.followUp(ctx, "/v1/transfers/"+holdID.String()+"/adjust", holdID, &adjustment, &adjustment.ID)
 }
 
 // RefundTransaction atomically refunds Amount, Accounts or Transfers, and returns the refund's id. A list to which
@@ -50,7 +81,7 @@ func (c *Client) ReverseTransaction(ctx context.Context, transactionID Uint128, 
 func checkAmounts(id Uint128, accounts []AccountAmount, legs []TransferAmount) error {
 	for _, account := range accounts {
 		if account.Amount == nil {
-			return invalid([]Uint128{id}, "account "+account.AccountID.String()+" has no Amount; use new(shanraq.U128(0)) for 0")
+			return invalid([]Uint128{id}, "account "+cmp.Or(account.AccountNumber, account.AccountID.String())+" has no Amount; use new(shanraq.U128(0)) for 0")
 		}
 	}
 	for _, leg := range legs {
@@ -107,7 +138,7 @@ func (c *Client) preview(ctx context.Context, path string, body any) (Preview, e
 	return send(ctx, c, nil, r, func(preview Preview) bool { return preview.Result != "" })
 }
 
-// GetTransaction returns a transaction with its legs.
+// GetTransaction returns a transaction with its state, totals and legs.
 func (c *Client) GetTransaction(ctx context.Context, id Uint128) (StoredTransaction, error) {
 	r := request{method: http.MethodGet, path: "/v1/transactions/" + id.String()}
 	return read(ctx, c, r, func(transaction StoredTransaction) bool { return transaction.ID == id })

@@ -184,7 +184,9 @@ func (c *Client) exchange(ctx context.Context, address string, r request) ([]byt
 	outgoing.Header.Set("Request-Timeout", fmt.Sprintf("%dms", max(timeout.Milliseconds(), 1)))
 	// A proposal for a shared batch could later book transfers that were reported as not done.
 	if !strings.HasPrefix(r.path, "/v1/webhooks") {
-		outgoing.Header.Set("Shanraq-Propose", "false")
+		// A review by itself covers only payments.
+		proposes := r.review && strings.HasSuffix(r.path, "/overdraft")
+		outgoing.Header.Set("Shanraq-Propose", strconv.FormatBool(proposes))
 	}
 	if r.review {
 		outgoing.Header.Set("Shanraq-Review", "true")

@@ -529,6 +529,36 @@ func (e StoredTransferKind) Valid() bool {
 	}
 }
 
+// Defines values for TransactionUpdateState.
+const (
+	TransactionUpdateStateBooked         TransactionUpdateState = "booked"
+	TransactionUpdateStateExpired        TransactionUpdateState = "expired"
+	TransactionUpdateStateHeld           TransactionUpdateState = "held"
+	TransactionUpdateStatePartlyRefunded TransactionUpdateState = "partly_refunded"
+	TransactionUpdateStateRefunded       TransactionUpdateState = "refunded"
+	TransactionUpdateStateVoided         TransactionUpdateState = "voided"
+)
+
+// Valid indicates whether the value is a known member of the TransactionUpdateState enum.
+func (e TransactionUpdateState) Valid() bool {
+	switch e {
+	case TransactionUpdateStateBooked:
+		return true
+	case TransactionUpdateStateExpired:
+		return true
+	case TransactionUpdateStateHeld:
+		return true
+	case TransactionUpdateStatePartlyRefunded:
+		return true
+	case TransactionUpdateStateRefunded:
+		return true
+	case TransactionUpdateStateVoided:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for TransferFlag.
 const (
 	TransferFlagBalancingCredit     TransferFlag = "balancing_credit"
@@ -571,10 +601,13 @@ func (e TransferFlag) Valid() bool {
 	}
 }
 
-// AccountAmount How much to capture for one account that a transaction credits, or to refund from it.
+// AccountAmount How much to capture or add for one account that a transaction credits, or to refund from it.
 type AccountAmount struct {
 	// AccountID An account that the transaction credits.
-	AccountID Uint128 `json:"account_id"`
+	AccountID Uint128 `json:"account_id,omitempty,omitzero"`
+
+	// AccountNumber Its IBAN or other number, in place of `account_id`.
+	AccountNumber string `json:"account_number,omitempty,omitzero"`
 
 	// Amount In minor units. It must not be nil.
 	Amount *Uint128 `json:"amount"`
@@ -582,6 +615,15 @@ type AccountAmount struct {
 
 // AccountFlag defines model for AccountFlag.
 type AccountFlag string
+
+// AccountOverdraft An account's overdraft limit.
+type AccountOverdraft struct {
+	// AccountID The account.
+	AccountID Uint128 `json:"account_id"`
+
+	// OverdraftLimit In minor units.
+	OverdraftLimit Uint128 `json:"overdraft_limit"`
+}
 
 // AccountPage A page of accounts.
 type AccountPage struct {
@@ -593,6 +635,21 @@ type AccountPage struct {
 
 	// NextPage Pass this as `page` to get the next page. Absent on the last page.
 	NextPage string `json:"next_page,omitempty,omitzero"`
+}
+
+// AdjustHold An increase or an extension of a held transaction or of one hold. Give `add_amount` or `add_accounts`, a `timeout`, or both.
+type AdjustHold struct {
+	// AddAccounts How much more to hold for each listed account.
+	AddAccounts []AccountAmount `json:"add_accounts,omitempty,omitzero"`
+
+	// AddAmount How much more to hold, in minor units. It is divided among the transfers in proportion to what they hold.
+	AddAmount Uint128 `json:"add_amount,omitempty,omitzero"`
+
+	// ID The id of the adjustment, which is a transaction of its own. A retry with the same id changes nothing more. Omit it to derive it from the `Idempotency-Key`.
+	ID Uint128 `json:"id,omitempty,omitzero"`
+
+	// Timeout The seconds from now until it expires, or 0 for never. Default: the expiry stays.
+	Timeout *uint32 `json:"timeout,omitempty"`
 }
 
 // Balance An account's totals at a point in time.
@@ -636,7 +693,7 @@ type Booking struct {
 	// HoldState For a repeat of a hold: `open` if the money is still held. Otherwise `posted`, `voided`, `expired`, or `resolved` if you may not read which.
 	HoldState string `json:"hold_state,omitempty,omitzero"`
 
-	// ID The id of the transfer, or of the transaction that captures, voids or refunds another.
+	// ID The id of the transfer, or of the transaction that captures, voids, adjusts or refunds another.
 	ID Uint128 `json:"id"`
 
 	// Repeated Whether an earlier request had already done this.
@@ -670,13 +727,16 @@ type CancelResults struct {
 	Results []CancelResult `json:"results"`
 }
 
-// CaptureTransaction The capture of a held transaction. What is not captured is released. Give at most one of `amount`, `accounts` and `transfers`, or none to capture everything.
+// CaptureTransaction The capture of a held transaction or of one hold. Give at most one of `amount`, `accounts` and `transfers`, or none to capture all that is held.
 type CaptureTransaction struct {
-	// Accounts It must list every credited account, and at least one amount must be above 0.
+	// Accounts At least one amount must be above 0. A final capture must list every account for which something is held.
 	Accounts []AccountAmount `json:"accounts,omitzero"`
 
 	// Amount In minor units. It is divided among the transfers in proportion to what they hold.
 	Amount *Uint128 `json:"amount,omitempty"`
+
+	// Final With `false`, the rest stays held for further captures. Default: `true`, which releases it.
+	Final *bool `json:"final,omitempty"`
 
 	// ID The id of the capture, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
 	ID Uint128 `json:"id,omitempty,omitzero"`
@@ -684,7 +744,7 @@ type CaptureTransaction struct {
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
 
-	// Transfers It must list every transfer, and at least one amount must be above 0.
+	// Transfers At least one amount must be above 0. A final capture must list every transfer that still holds something.
 	Transfers []TransferAmount `json:"transfers,omitzero"`
 }
 
@@ -725,6 +785,9 @@ type CreateTransaction struct {
 
 	// Code A user-defined transaction category; must not be 0.
 	Code uint16 `json:"code"`
+
+	// Currency The currency code for the postings that have neither `ledger` nor `currency`.
+	Currency string `json:"currency,omitempty,omitzero"`
 
 	// ID Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
 	ID Uint128 `json:"id,omitempty,omitzero"`
@@ -822,6 +885,9 @@ type EventData struct {
 	// Status How the upload ended: `complete`, `failed` or `interrupted`.
 	Status string `json:"status,omitempty,omitzero"`
 
+	// Transaction The whole transaction after the change.
+	Transaction *TransactionUpdate `json:"transaction,omitempty"`
+
 	// Transfer The transfer or expiry, with the totals of its accounts after it.
 	Transfer *StoredTransfer `json:"transfer,omitempty"`
 
@@ -864,8 +930,11 @@ type HoldStatus struct {
 	// ExpiresAt When the hold times out, or would have, in nanoseconds since 1970. Absent if it has no timeout.
 	ExpiresAt Uint128 `json:"expires_at,omitempty,omitzero"`
 
-	// PostedAmount The part of the hold that was posted, in minor units. The rest was released.
+	// PostedAmount The part of the hold that was posted, in minor units. The rest was released, unless the hold was renewed.
 	PostedAmount Uint128 `json:"posted_amount,omitempty,omitzero"`
+
+	// RenewedBy The hold that continues this one after a capture with `final: false` or an adjustment.
+	RenewedBy Uint128 `json:"renewed_by,omitempty,omitzero"`
 
 	// ResolvedAt When the hold was posted, voided or expired, in nanoseconds since 1970.
 	ResolvedAt Uint128 `json:"resolved_at,omitempty,omitzero"`
@@ -999,7 +1068,7 @@ type Payment struct {
 	// BookedBy With `author=true`: the user who submitted the requested transfer, if that is known.
 	BookedBy string `json:"booked_by,omitempty,omitzero"`
 
-	// FollowUps Its captures, voids, expiries and refunds, oldest first, with up to 1,000 refunds of each leg.
+	// FollowUps Its captures, voids, renewals, expiries and refunds, oldest first, with up to 1,000 refunds of each leg.
 	FollowUps []StoredTransfer `json:"follow_ups"`
 
 	// Legs The transfer or hold with which it began, or the legs of that transaction in order.
@@ -1030,16 +1099,22 @@ type Placement struct {
 	Shards []ShardPlacement `json:"shards"`
 }
 
-// Posting One debit or credit of a transaction.
+// Posting One debit or credit. A request needs AccountID or AccountNumber, and Ledger or Currency unless the transaction has a Currency. A response has AccountID and Ledger.
 type Posting struct {
 	// AccountID The account.
-	AccountID Uint128 `json:"account_id"`
+	AccountID Uint128 `json:"account_id,omitempty,omitzero"`
+
+	// AccountNumber The account's IBAN or other number, in place of `account_id`.
+	AccountNumber string `json:"account_number,omitempty,omitzero"`
 
 	// Amount In minor units; must be greater than 0.
 	Amount Uint128 `json:"amount"`
 
+	// Currency The code of the ledger's currency, such as EUR, in place of `ledger`.
+	Currency string `json:"currency,omitempty,omitzero"`
+
 	// Ledger The account's ledger.
-	Ledger uint32 `json:"ledger"`
+	Ledger uint32 `json:"ledger,omitempty,omitzero"`
 
 	// Side Whether the posting debits or credits the account.
 	Side Side `json:"side"`
@@ -1336,6 +1411,12 @@ type RotateWebhookSecret struct {
 	OverlapHours *uint32 `json:"overlap_hours,omitempty"`
 }
 
+// SetOverdraft A new overdraft limit.
+type SetOverdraft struct {
+	// Limit How far the account's debits and holds may exceed its posted credits, in minor units. 0 removes the limit.
+	Limit Uint128 `json:"limit"`
+}
+
 // ShardPlacement One shard's ids.
 type ShardPlacement struct {
 	// Prefix The first 40 bits of the ids that it owns, as 10 hexadecimal digits. Shard 0 owns all other ids.
@@ -1358,6 +1439,9 @@ type StoredAccount struct {
 
 	// Available The balance minus the holds that would reduce it.
 	Available Int `json:"available"`
+
+	// AvailableWithOverdraft `available` plus `overdraft_limit`: what the account can still pay. Absent if it has no overdraft.
+	AvailableWithOverdraft Int `json:"available_with_overdraft,omitempty,omitzero"`
 
 	// Balance The posted total of the normal side minus that of the other side, in minor units. It can be negative.
 	Balance Int `json:"balance"`
@@ -1398,6 +1482,9 @@ type StoredAccount struct {
 	// NormalSide The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
 	NormalSide Side `json:"normal_side"`
 
+	// OverdraftLimit How far its debits and holds may exceed its posted credits. Absent if it has no overdraft.
+	OverdraftLimit Uint128 `json:"overdraft_limit,omitempty,omitzero"`
+
 	// Raw The JSON as it was received, including fields that this library does not know.
 	Raw json.RawMessage `json:"-"`
 
@@ -1428,7 +1515,7 @@ type StoredTransaction struct {
 	// MetadataWithheld Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read.
 	MetadataWithheld string `json:"metadata_withheld,omitempty,omitzero"`
 
-	// Postings The debits and credits, summed by account and side. A capture omits what it only released.
+	// Postings The debits and credits, summed by account and side. A capture omits what it only released or kept.
 	Postings []Posting `json:"postings"`
 
 	// State `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
@@ -1538,6 +1625,9 @@ type StoredTransfer struct {
 
 	// Refunds The refunds of a transfer, as far as you may read them.
 	Refunds *RefundStatus `json:"refunds,omitempty"`
+
+	// RenewalOf For a hold that continues another after a capture with `final: false` or an adjustment: the first hold.
+	RenewalOf Uint128 `json:"renewal_of,omitempty,omitzero"`
 
 	// Timeout Seconds until a hold expires, or 0 for never.
 	Timeout uint32 `json:"timeout"`
@@ -1651,6 +1741,33 @@ type TransactionTotals struct {
 	Refunded Uint128 `json:"refunded"`
 }
 
+// TransactionUpdate A transaction directly after a change.
+type TransactionUpdate struct {
+	// Code The user-defined transaction category.
+	Code uint16 `json:"code"`
+
+	// ID The id of the transaction that was booked or held.
+	ID Uint128 `json:"id"`
+
+	// Metadata Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
+
+	// Postings The debits and credits, as they were first booked or held.
+	Postings []Posting `json:"postings"`
+
+	// Reference Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+	Reference string `json:"reference,omitempty,omitzero"`
+
+	// State `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+	State TransactionUpdateState `json:"state"`
+
+	// Totals What has become of its amounts, for each ledger.
+	Totals []TransactionTotals `json:"totals"`
+}
+
+// TransactionUpdateState `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+type TransactionUpdateState string
+
 // TransferAmount How much of one transfer of a transaction to capture or refund.
 type TransferAmount struct {
 	// Amount In minor units. It must not be nil.
@@ -1717,7 +1834,7 @@ type UpdateWebhook struct {
 	URL string `json:"url,omitempty,omitzero"`
 }
 
-// VoidTransaction The release of a held transaction.
+// VoidTransaction The release of what a transaction or one hold still holds.
 type VoidTransaction struct {
 	// ID The id of the void, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
 	ID Uint128 `json:"id,omitempty,omitzero"`

@@ -28,7 +28,7 @@ func (c *Client) TestWebhook(ctx context.Context, id Uint128) (WebhookAttempt, e
 	return send(ctx, c, writeWithoutIDs, r, func(sent WebhookAttempt) bool { return sent.MessageID != "" })
 }
 
-// UpdateWebhook changes the fields that are set. Types that are empty but not nil select all events.
+// UpdateWebhook changes the fields that are set. Types that are empty but not nil select the default types.
 func (c *Client) UpdateWebhook(ctx context.Context, id Uint128, changes UpdateWebhook) (StoredWebhook, error) {
 	return c.changeWebhook(ctx, Request{Path: webhookPath(id) + "/update", Body: changes, Idempotent: true})
 }

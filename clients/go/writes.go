@@ -15,6 +15,15 @@ func (c *Client) CreateAccount(ctx context.Context, account NewAccount) (Uint128
 	return only(c.CreateAccounts(ctx, []NewAccount{account}))
 }
 
+// SetOverdraft sets how far an account's debits and holds may exceed its posted credits. 0 removes the limit.
+//
+// If a raise needs approval, the error wraps an [InvalidError], or a [WaitingError] after [Client.WithReview].
+func (c *Client) SetOverdraft(ctx context.Context, accountID, limit Uint128) (AccountOverdraft, error) {
+	path := "/v1/accounts/" + accountID.String() + "/overdraft"
+	r := Request{Method: http.MethodPut, Path: path, Body: SetOverdraft{Limit: limit}, Idempotent: true}
+	return send(ctx, c, writeWithoutIDs, r, func(reply AccountOverdraft) bool { return reply.AccountID == accountID })
+}
+
 // Transfer books a transfer and returns its id, which it makes if there is none. Concurrent calls share requests.
 //
 // If the transfer posts a hold with an Amount of 0, it is not sent, and the error wraps an [InvalidError].

@@ -76,6 +76,7 @@
               <modelPackage>shanraq.client.model</modelPackage>
               <typeMappings>integer+big=BigInteger</typeMappings>
               <importMappings>BigInteger=java.math.BigInteger</importMappings>
+              <nameMappings>final=isFinal</nameMappings>
               <cleanupOutput>true</cleanupOutput>
               <generateApis>false</generateApis>
               <generateModelDocumentation>false</generateModelDocumentation>

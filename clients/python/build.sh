@@ -10,7 +10,7 @@ source tools.sh
 application=../../examples/marketplace
 ruff format --config pyproject.toml --check . $application
 ruff check --config pyproject.toml . $application
-mypy src tests examples conformance prepare_schema.py $application
+mypy src tests examples recipes conformance prepare_schema.py $application
 pytest --quiet
 
 rm -rf "$out/dist" "$out/examples"

@@ -35,11 +35,12 @@ def adapt(field: dict[str, Any], *, is_request: bool) -> dict[str, Any]:
 
 specification = json.load(sys.stdin)
 schemas = specification["components"]["schemas"]
-# A posting occurs in both directions.
+# The class `Posting` is the one for requests.
 schemas["StoredPosting"] = {**schemas["Posting"], "additionalProperties": True}
-schemas["StoredTransaction"]["properties"]["postings"]["items"] = {
-    "$ref": "#/components/schemas/StoredPosting"
-}
+schemas["Posting"] = schemas.pop("PostingInput")
+for owner in ("CreateTransaction", "StoredTransaction", "TransactionUpdate"):
+    posting = "Posting" if owner == "CreateTransaction" else "StoredPosting"
+    schemas[owner]["properties"]["postings"]["items"] = {"$ref": f"#/components/schemas/{posting}"}
 for schema in schemas.values():
     is_request = schema.pop("additionalProperties", True) is False
     schema["customBasePath"] = f"shanraq._values.{'RequestModel' if is_request else 'ResponseModel'}"

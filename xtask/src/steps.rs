@@ -38,7 +38,7 @@ pub enum Step {
     ClusterTests,
     /// Run the Rust tests that no other step runs.
     Test,
-    /// Build the client libraries, and run their tutorials, the conformance suite and the marketplace example.
+    /// Build the client libraries, and run their tutorials, the conformance suite, the recipes and the marketplace example.
     Libraries,
     /// Generate clients from the OpenAPI specification, compile them, and run them against a node.
     Clients,

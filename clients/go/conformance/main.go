@@ -42,6 +42,13 @@ type request struct {
 	Method        string
 	Path          string
 	URL           string
+	Currency      string
+	Final         *bool
+	AddAmount     shanraq.Uint128         `json:"add_amount"`
+	AddAccounts   []shanraq.AccountAmount `json:"add_accounts"`
+	Timeout       *uint32
+	Types         []string
+	Transactions  []shanraq.CreateTransaction
 	writeOptions
 }
 
@@ -115,6 +122,20 @@ func handle(ctx context.Context, client *shanraq.Client, r request) object {
 		}
 		calls.Wait()
 		return object{"outcomes": outcomes}
+	case "transactions":
+		outcomes := make([]object, len(r.Transactions))
+		var calls sync.WaitGroup
+		for i, transaction := range r.Transactions {
+			calls.Go(func() { outcomes[i] = written(client.Transaction(ctx, transaction)) })
+		}
+		calls.Wait()
+		return object{"outcomes": outcomes}
+	case "set_overdraft":
+		if _, err := client.SetOverdraft(ctx, r.AccountID, *r.Amount); err != nil {
+			return outcome(err, object{})
+		}
+		account, err := client.GetAccount(ctx, r.AccountID)
+		return outcome(err, object{"available_with_overdraft": account.AvailableWithOverdraft})
 	case "hold":
 		return written(client.Hold(ctx, r.Transfer))
 	case "capture":
@@ -165,18 +186,28 @@ func accounts[T any](r request) (list []T) {
 }
 
 func handlePayment(ctx context.Context, client *shanraq.Client, r request) object {
-	transaction := shanraq.CreateTransaction{ID: r.ID, Code: r.Code, Postings: r.Postings, Pending: r.Pending, Reference: r.Reference}
+	transaction := shanraq.CreateTransaction{ID: r.ID, Code: r.Code, Postings: r.Postings, Pending: r.Pending, Reference: r.Reference, Currency: r.Currency}
 	var legs []shanraq.TransferAmount
 	if err := json.Unmarshal(shanraq.Must(json.Marshal(r.Transfers)), &legs); err != nil {
 		panic(err)
 	}
+	capture := shanraq.CaptureTransaction{ID: r.ID, Amount: r.Amount, Accounts: accounts[shanraq.AccountAmount](r), Transfers: legs, Final: r.Final}
+	adjustment := shanraq.AdjustHold{ID: r.ID, AddAmount: r.AddAmount, AddAccounts: r.AddAccounts, Timeout: r.Timeout}
 	switch r.Op {
 	case "transaction":
 		return written(client.Transaction(ctx, transaction))
 	case "reverse":
 		return written(client.Reverse(ctx, r.TransferID, shanraq.CreateReversal{ID: r.ID}))
 	case "capture_transaction":
-		return written(client.CaptureTransaction(ctx, r.TransactionID, shanraq.CaptureTransaction{ID: r.ID, Amount: r.Amount, Accounts: accounts[shanraq.AccountAmount](r), Transfers: legs}))
+		return written(client.CaptureTransaction(ctx, r.TransactionID, capture))
+	case "adjust_transaction":
+		return written(client.AdjustTransaction(ctx, r.TransactionID, adjustment))
+	case "capture_transfer":
+		return written(client.CaptureTransfer(ctx, r.TransferID, capture))
+	case "void_transfer":
+		return written(client.VoidTransfer(ctx, r.TransferID, shanraq.VoidTransaction{ID: r.ID}))
+	case "adjust_transfer":
+		return written(client.AdjustTransfer(ctx, r.TransferID, adjustment))
 	case "void_transaction":
 		return written(client.VoidTransaction(ctx, r.TransactionID, shanraq.VoidTransaction{ID: r.ID}))
 	case "refund_transaction":
@@ -203,6 +234,9 @@ func handlePayment(ctx context.Context, client *shanraq.Client, r request) objec
 			states, ids = append(states, payment.State), append(ids, payment.Legs[0].ID)
 		}
 		return outcome(nil, object{"states": states, "ids": ids})
+	case "transaction_totals":
+		stored := shanraq.Must(client.GetTransaction(ctx, r.ID))
+		return outcome(nil, object{"state": stored.State, "held": stored.Totals[0].Held, "refundable": stored.Totals[0].Refundable})
 	case "transaction_state":
 		payment, err := client.GetPayment(ctx, shanraq.Must(client.GetTransaction(ctx, r.ID)).Transfers[0].ID)
 		return outcome(err, object{"state": payment.State})
@@ -250,7 +284,7 @@ func list(ctx context.Context, client *shanraq.Client, r request) object {
 
 func follow(ctx context.Context, client *shanraq.Client, r request) object {
 	var events []object
-	stream := client.Events(ctx, shanraq.QueryEvents{Cursor: r.Cursor})
+	stream := client.Events(ctx, shanraq.QueryEvents{Cursor: r.Cursor, Types: r.Types})
 	if !r.Transfer.ID.IsZero() {
 		shanraq.Must(client.Transfer(ctx, r.Transfer))
 	}
@@ -261,6 +295,9 @@ func follow(ctx context.Context, client *shanraq.Client, r request) object {
 		summary := object{"id": event.ID, "type": event.Type, "cursor": event.Cursor}
 		if transfer := event.Data.Transfer; transfer != nil {
 			summary["transfer_id"] = transfer.ID
+		}
+		if transaction := event.Data.Transaction; transaction != nil {
+			summary["state"] = transaction.State
 		}
 		if events = append(events, summary); len(events) >= r.Count {
 			break

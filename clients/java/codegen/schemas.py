@@ -37,6 +37,13 @@ if __name__ == "__main__":
     subset = Path(__file__).resolve().parents[2] / "openapi_subset.py"
     specification = json.loads(subprocess.check_output([sys.executable, subset]))
     schemas = specification["components"]["schemas"]
+    # One class serves requests and responses, because every field can be null.
+    schemas["Posting"] = schemas.pop("PostingInput")
+    schemas["Posting"]["description"] = (
+        "One debit or credit. A request needs an account id or number, and a ledger or currency unless the "
+        "transaction has a currency. A response has the id and the ledger."
+    )
+    schemas["CreateTransaction"]["properties"]["postings"]["items"] = {"$ref": "#/components/schemas/Posting"}
     for model in schemas.values():
         adapt(model)
     document = {"openapi": "3.0.3", "info": {"title": "Shanraq", "version": "1"}, "paths": {}}

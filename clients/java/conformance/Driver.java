@@ -30,6 +30,7 @@ import shanraq.client.UnknownException;
 import shanraq.client.WaitingException;
 import shanraq.client.WebhookException;
 import shanraq.client.Webhooks;
+import shanraq.client.model.AdjustHold;
 import shanraq.client.model.Booking;
 import shanraq.client.model.CaptureTransaction;
 import shanraq.client.model.CreateRefund;
@@ -83,8 +84,8 @@ public final class Driver {
     return switch (operation) {
       case "create_accounts" -> outcome(reply -> createAccounts(request, reply));
       case "transfers" -> transfers(request);
-      case "transaction" ->
-          write(() -> keyed.transaction(JSON.convertValue(request, CreateTransaction.class)).id());
+      case "transaction" -> transaction(keyed, request);
+      case "transactions" -> transactions(request.get("transactions"));
       case "hold" -> write(() -> client.hold(transfer(request.get("transfer"))).id());
       case "capture" -> write(() -> keyed.capture(transfer(request)).id());
       case "void" -> write(() -> keyed.voidHold(transfer(request)).id());
@@ -97,6 +98,13 @@ public final class Driver {
           followUp(request, RefundTransaction.class, keyed::refundTransaction);
       case "reverse_transaction" ->
           followUp(request, CreateReversal.class, keyed::reverseTransaction);
+      case "adjust_transaction" -> followUp(request, AdjustHold.class, keyed::adjustTransaction);
+      case "capture_transfer" ->
+          followUp(request, CaptureTransaction.class, keyed::captureTransfer);
+      case "void_transfer" -> followUp(request, VoidTransaction.class, keyed::voidTransfer);
+      case "adjust_transfer" -> followUp(request, AdjustHold.class, keyed::adjustTransfer);
+      case "transaction_totals" -> outcome(reply -> transactionTotals(request, reply));
+      case "set_overdraft" -> outcome(reply -> setOverdraft(keyed, request, reply));
       case "preview" -> preview(() -> client.preview(transfer(request.get("transfer"))));
       case "preview_transaction" ->
           preview(
@@ -126,6 +134,24 @@ public final class Driver {
   private ObjectNode transfers(JsonNode request) {
     var calls = new ArrayList<CompletableFuture<ObjectNode>>();
     request.get("transfers").forEach(it -> calls.add(startTransfer((ObjectNode) it)));
+    return outcomes(calls);
+  }
+
+  private ObjectNode transactions(JsonNode requests) {
+    var start = new CompletableFuture<Client>();
+    var calls = new ArrayList<CompletableFuture<ObjectNode>>();
+    for (var fields : requests) {
+      calls.add(CompletableFuture.supplyAsync(() -> transaction(start.join(), fields), THREADS));
+    }
+    start.complete(client);
+    return outcomes(calls);
+  }
+
+  private static ObjectNode transaction(Client client, JsonNode fields) {
+    return write(() -> client.transaction(JSON.convertValue(fields, CreateTransaction.class)).id());
+  }
+
+  private static ObjectNode outcomes(List<CompletableFuture<ObjectNode>> calls) {
     var reply = JSON.createObjectNode();
     reply.putArray("outcomes").addAll(calls.stream().map(CompletableFuture::join).toList());
     return reply;
@@ -181,6 +207,17 @@ public final class Driver {
     reply.put("state", client.getPayment(legs.get(0).id()).state());
   }
 
+  private void transactionTotals(JsonNode request, ObjectNode reply) {
+    var stored = client.getTransaction(number(request.get("id")));
+    reply.put("state", stored.state()).setAll(JSON.<ObjectNode>valueToTree(stored.totals().get(0)));
+  }
+
+  private static void setOverdraft(Client client, JsonNode request, ObjectNode reply) {
+    var id = number(request.get("account_id"));
+    client.setOverdraft(id, number(request.get("amount")));
+    reply.setAll(JSON.<ObjectNode>valueToTree(client.getAccount(id)));
+  }
+
   private void manageWebhook(String url, ObjectNode reply) {
     var created = client.createWebhook(new CreateWebhook().url(url).types("hold.placed"));
     var id = created.id();
@@ -218,7 +255,11 @@ public final class Driver {
 
   private void events(JsonNode request, ObjectNode reply) {
     var events = reply.putArray("events");
-    try (var stream = client.events(request.path("cursor").textValue())) {
+    var types =
+        request.has("types")
+            ? JSON.convertValue(request.get("types"), String[].class)
+            : new String[0];
+    try (var stream = client.events(request.path("cursor").textValue(), types)) {
       if (request.has("transfer")) {
         client.transfer(transfer(request.get("transfer")));
       }
@@ -229,6 +270,9 @@ public final class Driver {
         entry.put("id", event.id()).put("type", event.type()).put("cursor", event.cursor());
         if (event.data().transfer() != null) {
           entry.put("transfer_id", event.data().transfer().id().toString());
+        }
+        if (event.data().transaction() != null) {
+          entry.put("state", event.data().transaction().state());
         }
       }
     }

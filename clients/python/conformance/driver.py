@@ -3,6 +3,7 @@
 import json
 import os
 import sys
+import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
@@ -52,6 +53,25 @@ def transfer(fields: Json) -> Json:
     return {"id": str(client.transfer(NewTransfer(**fields), idempotency_key=key).id)}
 
 
+def transaction(fields: Json) -> Json:
+    return {"id": str(book("transaction", fields))}
+
+
+def concurrently(call: Callable[[Json], Json], requests: list[Json]) -> Json:
+    start = threading.Barrier(len(requests))
+
+    def run(request: Json) -> Json:
+        start.wait()
+        return outcome(call, request)
+
+    with ThreadPoolExecutor(len(requests)) as pool:
+        return {"outcomes": list(pool.map(run, requests))}
+
+
+def by_account(amounts: list[Json]) -> dict[int | str, int]:
+    return {it.get("account_number") or int(it["account_id"]): int(it["amount"]) for it in amounts}
+
+
 def book(op: str, request: Json) -> int:
     key = request.pop("idempotency_key", None)
     own: Json = {"id": number(request, "id"), "idempotency_key": key}
@@ -62,7 +82,11 @@ def book(op: str, request: Json) -> int:
     amounts = None if legs is None else {int(it["transfer_id"]): int(it["amount"]) for it in legs}
     portion: Json = {"amount": number(request, "amount")}
     if "accounts" in request:
-        portion["accounts"] = {int(it["account_id"]): int(it["amount"]) for it in request["accounts"]}
+        portion["accounts"] = by_account(request["accounts"])
+    final = request.get("final", True)
+    adjustment: Json = {"add_amount": number(request, "add_amount"), "timeout": number(request, "timeout")}
+    if "add_accounts" in request:
+        adjustment["add_accounts"] = by_account(request["add_accounts"])
     match op:
         case "transaction":
             return ledger.transaction(CreateTransaction(**request), idempotency_key=key).id
@@ -77,7 +101,15 @@ def book(op: str, request: Json) -> int:
         case "reverse":
             return ledger.reverse(original, **own).id
         case "capture_transaction":
-            return ledger.capture_transaction(original, amounts, **portion, **own).id
+            return ledger.capture_transaction(original, amounts, final=final, **portion, **own).id
+        case "capture_transfer":
+            return ledger.capture_transfer(original, final=final, **portion, **own).id
+        case "void_transfer":
+            return ledger.void_transfer(original, **own).id
+        case "adjust_transfer":
+            return ledger.adjust_transfer(original, **adjustment, **own).id
+        case "adjust_transaction":
+            return ledger.adjust_transaction(original, **adjustment, **own).id
         case "void_transaction":
             return ledger.void_transaction(original, **own).id
         case "refund_transaction":
@@ -117,6 +149,14 @@ def operate(request: Json) -> Json:
         case "transaction_state":
             legs = ledger.get_transaction(int(request["id"])).transfers
             return {"state": ledger.get_payment(legs[0].id).state}
+        case "transaction_totals":
+            stored = ledger.get_transaction(int(request["id"]))
+            [totals] = stored.totals or []
+            return {"state": stored.state, **totals.model_dump()}
+        case "set_overdraft":
+            client = ledger.with_review() if request.get("review") else ledger
+            changed = client.set_overdraft(int(request["account_id"]), int(request["amount"]))
+            return ledger.get_account(changed.account_id).model_dump(include={"available_with_overdraft"})
         case "request":
             return {"body": ledger.request(**request, idempotent="idempotency_key" in request)}
         case "manage_webhook":
@@ -128,7 +168,7 @@ def operate(request: Json) -> Json:
             found = list(ledger.account_transfers(int(request["account_id"]), query))
             return {"ids": [str(it.id) for it in found], "amounts": [str(it.amount) for it in found]}
         case "events":
-            with ledger.events(request.get("cursor")) as events:
+            with ledger.events(request.get("cursor"), types=request.get("types", ())) as events:
                 if "transfer" in request:
                     transfer(request["transfer"])
                 return {"events": [describe(event) for event in islice(events, request["count"])]}
@@ -137,7 +177,8 @@ def operate(request: Json) -> Json:
 
 def describe(event: shanraq.Event) -> Json:
     transfer_id = {"transfer_id": str(event.data.transfer.id)} if event.data.transfer else {}
-    return {"id": event.id, "type": event.type, "cursor": event.cursor, **transfer_id}
+    state = {"state": event.data.transaction.state} if event.data.transaction else {}
+    return {"id": event.id, "type": event.type, "cursor": event.cursor, **transfer_id, **state}
 
 
 def respond(request: Json) -> Json:
@@ -145,6 +186,8 @@ def respond(request: Json) -> Json:
         case "transfers":
             with ThreadPoolExecutor(max(1, len(request["transfers"]))) as pool:
                 return {"outcomes": list(pool.map(lambda it: outcome(transfer, it), request["transfers"]))}
+        case "transactions":
+            return concurrently(transaction, request["transactions"])
         case "new_ids":
             beside = number(request, "beside")
             if isinstance(ledger, OnLoop):

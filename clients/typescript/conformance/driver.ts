@@ -12,19 +12,22 @@ import {
   WaitingError,
   WebhookError,
 } from "shanraq";
-import type { NewAccount, NewTransaction, Schemas, TransactionAmounts } from "shanraq";
+import type { NewAccount, Schemas, TransactionAmounts, TransactionInput, TransferCapture } from "shanraq";
 
 type NewTransfer = Schemas["NewTransfer"];
 type Keyed = { idempotency_key?: string; review?: boolean };
 type Request =
   | { op: "create_accounts"; accounts: NewAccount[] }
   | { op: "transfers"; transfers: (NewTransfer & Keyed)[] }
-  | ({ op: "transaction" | "preview_transaction" } & NewTransaction)
-  | ({ op: `${"capture" | "void" | "refund" | "reverse"}_transaction` } & TransactionAmounts)
+  | ({ op: "transaction" | "preview_transaction" } & TransactionInput)
+  | { op: "transactions"; transactions: TransactionInput[] }
+  | ({ op: `${"capture" | "void" | "adjust"}_transfer` } & TransferCapture)
+  | { op: "set_overdraft"; account_id: bigint; amount: bigint }
+  | ({ op: `${"capture" | "void" | "adjust" | "refund" | "reverse"}_transaction` } & TransactionAmounts)
   | { op: "reverse"; id: bigint; transfer_id: bigint }
   | { op: "cancel"; ids: string[] }
   | { op: "payments"; reference: string }
-  | { op: "transaction_state"; id: bigint }
+  | { op: "transaction_state" | "transaction_totals"; id: bigint }
   | { op: "request"; method: "GET" | "POST"; path: string; body?: object }
   | { op: "manage_webhook"; url: string }
   | { op: "hold" | "preview"; transfer: NewTransfer }
@@ -33,7 +36,7 @@ type Request =
   | { op: "balance"; account_id: bigint }
   | { op: "list"; account_id: bigint; page_size: number }
   | { op: "new_ids"; count: number; beside?: bigint }
-  | { op: "events"; cursor?: string; count: number; transfer?: NewTransfer }
+  | { op: "events"; cursor?: string; types?: string[]; count: number; transfer?: NewTransfer }
   | { op: "verify_webhook"; secret: string; headers: Record<string, string>; body: string };
 
 const milliseconds = (text?: string) => (text ? Number(text) : undefined);
@@ -44,7 +47,7 @@ const client = new Client({
 
 /** Converts ids and amounts to bigints. A fraction becomes a number, which the library has to refuse. */
 function revive(value: unknown, key = ""): unknown {
-  if (typeof value === "string" && /^(id|.*_id|amount|beside)$/.test(key)) {
+  if (typeof value === "string" && /^(id|.*_id|amount|add_amount|beside)$/.test(key)) {
     return /^-?\d+$/.test(value) ? BigInt(value) : Number(value);
   }
   if (value === null) return undefined;
@@ -85,12 +88,18 @@ async function list(account: bigint, limit: number): Promise<object> {
   return { ids: transfers.map(({ id }) => id), amounts: transfers.map(({ amount }) => amount) };
 }
 
-async function follow(start: string | undefined, count: number, transfer?: NewTransfer): Promise<object> {
-  const stream = client.events({ cursor: start });
+async function follow(
+  start: string | undefined,
+  count: number,
+  transfer?: NewTransfer,
+  types?: string[],
+): Promise<object> {
+  const stream = client.events({ cursor: start, types });
   if (transfer) await client.transfer(transfer);
   const events = [];
   for await (const { id, type, cursor, data } of stream) {
-    if (events.push({ id, type, cursor, transfer_id: data.transfer?.id }) >= count) break;
+    if (events.push({ id, type, cursor, transfer_id: data.transfer?.id, state: data.transaction?.state }) >= count)
+      break;
   }
   return { events };
 }
@@ -143,6 +152,22 @@ async function answer(request: Request & Keyed): Promise<object> {
       return write(client.refundTransaction(fields(request), optionsOf(request)));
     case "reverse_transaction":
       return write(client.reverseTransaction(fields(request), optionsOf(request)));
+    case "adjust_transaction":
+      return write(client.adjustTransaction(fields(request), optionsOf(request)));
+    case "capture_transfer":
+      return write(client.captureTransfer(fields(request), optionsOf(request)));
+    case "void_transfer":
+      return write(client.voidTransfer(fields(request), optionsOf(request)));
+    case "adjust_transfer":
+      return write(client.adjustTransfer(fields(request), optionsOf(request)));
+    case "transactions":
+      return { outcomes: await Promise.all(request.transactions.map((it) => write(client.transaction(it)))) };
+    case "transaction_totals":
+      return outcome(client.getTransaction(request.id).then(({ state, totals }) => ({ state, ...totals?.[0] })));
+    case "set_overdraft": {
+      const change = client.setOverdraft(request.account_id, request.amount, optionsOf(request));
+      return outcome(change.then((it) => client.getAccount(it.account_id)));
+    }
     case "hold":
       return write(client.hold(request.transfer));
     case "preview":
@@ -174,7 +199,7 @@ async function answer(request: Request & Keyed): Promise<object> {
       return { ids };
     }
     case "events":
-      return outcome(follow(request.cursor, request.count, request.transfer));
+      return outcome(follow(request.cursor, request.count, request.transfer, request.types));
     case "verify_webhook":
       try {
         return { valid: true, ids: verifyWebhook(request.secret, request.headers, request.body).map(({ id }) => id) };

@@ -26,7 +26,9 @@ export function notDone({ message, problem, retryable, cause }: Failure, ids?: r
 
 /** Whether a refusal leaves the id free although its cause can pass, so that a delayed attempt can still succeed. */
 function isProvisional(result: string): boolean {
-  return result === "transfer_not_refundable" || result.startsWith("overflows_");
+  return (
+    ["exceeds_pending_transfer_amount", "transfer_not_refundable"].includes(result) || result.startsWith("overflows_")
+  );
 }
 
 export class Call {

@@ -107,6 +107,20 @@ export class Client {
     return this.#createAll("accounts", accounts, options);
   }
 
+  /**
+   * Sets how far an account's debits and holds may exceed its posted credits. 0 removes the limit. A raise that needs
+   * approval rejects with an `InvalidError`, or with a `WaitingError` if `review` is set.
+   */
+  async setOverdraft(
+    id: bigint,
+    limit: bigint,
+    options?: Omit<WriteOptions, "idempotencyKey">,
+  ): Promise<api.Schemas["AccountOverdraft"]> {
+    const path = `/v1/accounts/${decimal(id, "id")}/overdraft`;
+    const change = request("AccountOverdraft", path, { limit: decimal(limit, "limit") });
+    return this.#change({ ...change, method: "PUT" }, { ...options, idempotent: true });
+  }
+
   /** Books one transfer. Concurrent calls share requests, and may be booked in any order. */
   async transfer(transfer: api.NewTransfer, options?: WriteOptions): Promise<api.TransferResult> {
     const isAlone = options?.review || options?.idempotencyKey !== undefined || hasFlag(transfer, "linked", "imported");
@@ -145,6 +159,30 @@ export class Client {
     return this.transfer({ ...release, flags: [...new Set(release.flags).add("void_pending_transfer")] }, options);
   }
 
+  /** `captureTransaction` for one hold. Unlike `capture`, it also works after an earlier capture or an adjustment. */
+  async captureTransfer(
+    { transfer_id, ...capture }: api.TransferCapture,
+    options?: WriteOptions,
+  ): Promise<api.Booking> {
+    const path = `/v1/transfers/${decimal(transfer_id, "capture.transfer_id")}/capture`;
+    return this.#followUp(path, transfer_id, encode("CaptureTransaction", capture, "capture"), options);
+  }
+
+  /** Releases what remains of a hold. Unlike `void`, it also works after a capture or an adjustment. */
+  async voidTransfer({ transfer_id, ...release }: api.TransferVoid, options?: WriteOptions): Promise<api.Booking> {
+    const path = `/v1/transfers/${decimal(transfer_id, "release.transfer_id")}/void`;
+    return this.#followUp(path, transfer_id, encode("VoidTransaction", release, "release"), options);
+  }
+
+  /** Increases or extends a hold. */
+  async adjustTransfer(
+    { transfer_id, ...adjustment }: api.TransferAdjustment,
+    options?: WriteOptions,
+  ): Promise<api.Booking> {
+    const path = `/v1/transfers/${decimal(transfer_id, "adjustment.transfer_id")}/adjust`;
+    return this.#followUp(path, transfer_id, encode("AdjustHold", adjustment, "adjustment"), options);
+  }
+
   /** Returns part or all of the amount that the transfer `transfer_id` posted. */
   async refund({ transfer_id, ...refund }: api.NewRefund, options?: WriteOptions): Promise<api.Booking> {
     const path = `/v1/transfers/${decimal(transfer_id, "refund.transfer_id")}/refunds`;
@@ -158,7 +196,7 @@ export class Client {
   }
 
   /** Applies all postings atomically. */
-  async transaction(transaction: api.NewTransaction, options?: WriteOptions): Promise<api.TransactionResult> {
+  async transaction(transaction: api.TransactionInput, options?: WriteOptions): Promise<api.TransactionResult> {
     const call = this.#call(options);
     const body = encode("CreateTransaction", transaction, "transaction");
     await this.#identify(call, body, transaction.postings.find(({ side }) => side === "debit")?.account_id ?? 0n);
@@ -170,9 +208,12 @@ export class Client {
     );
   }
 
-  /** Posts a held transaction in full, or else one `amount`, or amounts for all `accounts` or `transfers`. */
+  /**
+   * Posts a held transaction in full, or else one `amount`, or amounts for `accounts` or `transfers`. With
+   * `final: false`, the rest stays held.
+   */
   async captureTransaction(
-    { transaction_id, ...capture }: api.TransactionAmounts,
+    { transaction_id, ...capture }: api.TransactionCapture,
     options?: WriteOptions,
   ): Promise<api.Booking> {
     const path = `/v1/transactions/${decimal(transaction_id, "capture.transaction_id")}/capture`;
@@ -186,6 +227,15 @@ export class Client {
   ): Promise<api.Booking> {
     const path = `/v1/transactions/${decimal(transaction_id, "release.transaction_id")}/void`;
     return this.#followUp(path, transaction_id, encode("VoidTransaction", release, "release"), options);
+  }
+
+  /** Increases or extends a held transaction. */
+  async adjustTransaction(
+    { transaction_id, ...adjustment }: api.TransactionAdjustment,
+    options?: WriteOptions,
+  ): Promise<api.Booking> {
+    const path = `/v1/transactions/${decimal(transaction_id, "adjustment.transaction_id")}/adjust`;
+    return this.#followUp(path, transaction_id, encode("AdjustHold", adjustment, "adjustment"), options);
   }
 
   /** Atomically refunds one `amount`, or amounts of `accounts` or `transfers`, or else all that remains. */
@@ -221,7 +271,7 @@ export class Client {
     return this.#send(this.#call(options), request("Preview", "/v1/transfers/preview", body));
   }
 
-  async previewTransaction(transaction: api.NewTransaction, options?: CallOptions): Promise<api.Preview> {
+  async previewTransaction(transaction: api.TransactionInput, options?: CallOptions): Promise<api.Preview> {
     const body = encode("CreateTransaction", transaction, "transaction");
     return this.#send(this.#call(options), request("Preview", "/v1/transactions/preview", body));
   }

@@ -15,7 +15,7 @@ export interface EventOptions {
   cursor?: string;
   /** Starts at this time instead of at a cursor. */
   since?: Date;
-  /** The types of events to return. Default: all. */
+  /** The types of events to return. Default: all but `transaction.updated`. */
   types?: readonly LedgerEvent["type"][];
   /** The size of a page, from 1 to 1,000. */
   limit?: number;

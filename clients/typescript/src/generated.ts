@@ -265,6 +265,10 @@ export interface components {
       aliases?: string[];
       /** @description The number that it was given, if any. */
       account_number?: string;
+      /** @description How far its debits and holds may exceed its posted credits. Absent if it has no overdraft. */
+      overdraft_limit?: bigint;
+      /** @description `available` plus `overdraft_limit`: what the account can still pay. Absent if it has no overdraft. */
+      available_with_overdraft?: bigint;
     };
     /** @description A page of accounts. */
     AccountPage: {
@@ -410,6 +414,8 @@ export interface components {
       refunds?: components["schemas"]["RefundStatus"];
       /** @description The transfer that this one refunds. */
       refund_of?: bigint;
+      /** @description For a hold that continues another after a capture with `final: false` or an adjustment: the first hold. */
+      renewal_of?: bigint;
       /** @description The transaction of which it is a leg. Absent if that was booked before rules version 9. */
       transaction_id?: bigint;
       /** @description Only from `getTransfer`: the transfers of its linked chain, if you may read several. */
@@ -653,10 +659,31 @@ export interface components {
       /** @description In minor units; must be greater than 0. */
       amount: bigint;
     };
+    /** @description One debit or credit of a new transaction. It needs `account_id` or `account_number`. It needs `ledger` or `currency`, unless the transaction has a `currency`. */
+    PostingInput: {
+      /**
+       * @description Whether the posting debits or credits the account.
+       * @enum {string}
+       */
+      side: "debit" | "credit";
+      /** @description In minor units; must be greater than 0. */
+      amount: bigint;
+      /** @description The account. */
+      account_id?: bigint;
+      /** @description The account's IBAN or other number, in place of `account_id`. */
+      account_number?: string;
+      /**
+       * Format: int64
+       * @description The account's ledger.
+       */
+      ledger?: number;
+      /** @description The code of the ledger's currency, such as EUR, in place of `ledger`. */
+      currency?: string;
+    };
     /** @description A transaction between any number of accounts. Debits must equal credits in every ledger. */
     CreateTransaction: {
       /** @description The debits and credits. */
-      postings: components["schemas"]["Posting"][];
+      postings: components["schemas"]["PostingInput"][];
       /**
        * Format: int32
        * @description A user-defined transaction category; must not be 0.
@@ -668,6 +695,8 @@ export interface components {
       metadata?: Metadata;
       /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
       reference?: string;
+      /** @description The currency code for the postings that have neither `ledger` nor `currency`. */
+      currency?: string;
       /** @description Whether to hold the amounts until the transaction is captured or voided. */
       pending?: boolean;
       /**
@@ -811,7 +840,7 @@ export interface components {
        * @description The user-defined transaction category.
        */
       code: number;
-      /** @description The debits and credits, summed by account and side. A capture omits what it only released. */
+      /** @description The debits and credits, summed by account and side. A capture omits what it only released or kept. */
       postings: components["schemas"]["Posting"][];
       /** @description The transfers that the transaction was split into, in order. */
       transfers: components["schemas"]["StoredTransfer"][];
@@ -835,6 +864,29 @@ export interface components {
       metadata?: Metadata;
       /** @description Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read. */
       metadata_withheld?: string;
+    };
+    /** @description A transaction directly after a change. */
+    TransactionUpdate: {
+      /** @description The id of the transaction that was booked or held. */
+      id: bigint;
+      /**
+       * Format: int32
+       * @description The user-defined transaction category.
+       */
+      code: number;
+      /**
+       * @description `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+       * @enum {string}
+       */
+      state: "held" | "booked" | "voided" | "expired" | "partly_refunded" | "refunded" | (string & {});
+      /** @description What has become of its amounts, for each ledger. */
+      totals: components["schemas"]["TransactionTotals"][];
+      /** @description The debits and credits, as they were first booked or held. */
+      postings: components["schemas"]["Posting"][];
+      /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
+      reference?: string;
+      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
+      metadata?: Metadata;
     };
     /** @description An error response (RFC 9457). */
     Problem: {
@@ -915,40 +967,6 @@ export interface components {
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
     };
-    /** @description The capture of a held transaction. What is not captured is released. Give at most one of `amount`, `accounts` and `transfers`, or none to capture everything. */
-    CaptureTransaction: {
-      /** @description The id of the capture, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`. */
-      id?: bigint;
-      /** @description In minor units. It is divided among the transfers in proportion to what they hold. */
-      amount?: bigint;
-      /** @description It must list every credited account, and at least one amount must be above 0. */
-      accounts?: components["schemas"]["AccountAmount"][];
-      /** @description It must list every transfer, and at least one amount must be above 0. */
-      transfers?: components["schemas"]["TransferAmount"][];
-      /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
-      metadata?: Metadata;
-    };
-    /** @description How much to capture for one account that a transaction credits, or to refund from it. */
-    AccountAmount: {
-      /** @description An account that the transaction credits. */
-      account_id: bigint;
-      /** @description In minor units. */
-      amount: bigint;
-    };
-    /** @description How much of one transfer of a transaction to capture or refund. */
-    TransferAmount: {
-      /** @description The id of one of the transaction's transfers. */
-      transfer_id: bigint;
-      /** @description In minor units. */
-      amount: bigint;
-    };
-    /** @description The release of a held transaction. */
-    VoidTransaction: {
-      /** @description The id of the void, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`. */
-      id?: bigint;
-      /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
-      metadata?: Metadata;
-    };
     /** @description A refund of a transaction. Give at most one of `amount`, `accounts` and `transfers`, or none to refund all that remains. */
     RefundTransaction: {
       /** @description The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`. */
@@ -961,6 +979,58 @@ export interface components {
       transfers?: components["schemas"]["TransferAmount"][];
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
+    };
+    /** @description How much to capture or add for one account that a transaction credits, or to refund from it. */
+    AccountAmount: {
+      /** @description In minor units. */
+      amount: bigint;
+      /** @description An account that the transaction credits. */
+      account_id?: bigint;
+      /** @description Its IBAN or other number, in place of `account_id`. */
+      account_number?: string;
+    };
+    /** @description How much of one transfer of a transaction to capture or refund. */
+    TransferAmount: {
+      /** @description The id of one of the transaction's transfers. */
+      transfer_id: bigint;
+      /** @description In minor units. */
+      amount: bigint;
+    };
+    /** @description The capture of a held transaction or of one hold. Give at most one of `amount`, `accounts` and `transfers`, or none to capture all that is held. */
+    CaptureTransaction: {
+      /** @description The id of the capture, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`. */
+      id?: bigint;
+      /** @description In minor units. It is divided among the transfers in proportion to what they hold. */
+      amount?: bigint;
+      /** @description At least one amount must be above 0. A final capture must list every account for which something is held. */
+      accounts?: components["schemas"]["AccountAmount"][];
+      /** @description At least one amount must be above 0. A final capture must list every transfer that still holds something. */
+      transfers?: components["schemas"]["TransferAmount"][];
+      /** @description With `false`, the rest stays held for further captures. Default: `true`, which releases it. */
+      final?: boolean;
+      /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
+      metadata?: Metadata;
+    };
+    /** @description The release of what a transaction or one hold still holds. */
+    VoidTransaction: {
+      /** @description The id of the void, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`. */
+      id?: bigint;
+      /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
+      metadata?: Metadata;
+    };
+    /** @description An increase or an extension of a held transaction or of one hold. Give `add_amount` or `add_accounts`, a `timeout`, or both. */
+    AdjustHold: {
+      /** @description The id of the adjustment, which is a transaction of its own. A retry with the same id changes nothing more. Omit it to derive it from the `Idempotency-Key`. */
+      id?: bigint;
+      /** @description How much more to hold, in minor units. It is divided among the transfers in proportion to what they hold. */
+      add_amount?: bigint;
+      /** @description How much more to hold for each listed account. */
+      add_accounts?: components["schemas"]["AccountAmount"][];
+      /**
+       * Format: int64
+       * @description The seconds from now until it expires, or 0 for never. Default: the expiry stays.
+       */
+      timeout?: number;
     };
     /** @description Selects payments. One of a payment's transfers must meet all conditions on ledger, time and amount. Bounds are inclusive. */
     QueryPayments: {
@@ -1035,9 +1105,14 @@ export interface components {
        */
       overlap_hours?: number;
     };
+    /** @description A new overdraft limit. */
+    SetOverdraft: {
+      /** @description How far the account's debits and holds may exceed its posted credits, in minor units. 0 removes the limit. */
+      limit: bigint;
+    };
     /** @description A transfer that the ledger has accepted. */
     Booking: {
-      /** @description The id of the transfer, or of the transaction that captures, voids or refunds another. */
+      /** @description The id of the transfer, or of the transaction that captures, voids, adjusts or refunds another. */
       id: bigint;
       /**
        * @description What the transfer did when it was accepted, or `scheduled` until it is due. `released` is a voided hold.
@@ -1087,7 +1162,7 @@ export interface components {
       state: "held" | "booked" | "voided" | "expired" | "partly_refunded" | "refunded" | (string & {});
       /** @description The transfer or hold with which it began, or the legs of that transaction in order. */
       legs: components["schemas"]["StoredTransfer"][];
-      /** @description Its captures, voids, expiries and refunds, oldest first, with up to 1,000 refunds of each leg. */
+      /** @description Its captures, voids, renewals, expiries and refunds, oldest first, with up to 1,000 refunds of each leg. */
       follow_ups: components["schemas"]["StoredTransfer"][];
       /** @description With `author=true`: the user who submitted the requested transfer, if that is known. */
       booked_by?: string;
@@ -1127,6 +1202,8 @@ export interface components {
     EventData: {
       /** @description The transfer or expiry, with the totals of its accounts after it. */
       transfer?: components["schemas"]["StoredTransfer"];
+      /** @description The whole transaction after the change. */
+      transaction?: components["schemas"]["TransactionUpdate"];
       /** @description The scheduled transfer that failed. */
       transfer_id?: bigint;
       /** @description The account that the failed transfer would have debited. */
@@ -1246,6 +1323,13 @@ export interface components {
       /** @description The first 40 bits of the ids that it owns, as 10 hexadecimal digits. Shard 0 owns all other ids. */
       prefix?: string;
     };
+    /** @description An account's overdraft limit. */
+    AccountOverdraft: {
+      /** @description The account. */
+      account_id: bigint;
+      /** @description In minor units. */
+      overdraft_limit: bigint;
+    };
     /** @description What became of a hold. */
     HoldStatus: {
       /**
@@ -1259,8 +1343,10 @@ export interface components {
       resolved_at?: bigint;
       /** @description The id of the transfer that posted or voided the hold. */
       resolved_by?: bigint;
-      /** @description The part of the hold that was posted, in minor units. The rest was released. */
+      /** @description The part of the hold that was posted, in minor units. The rest was released, unless the hold was renewed. */
       posted_amount?: bigint;
+      /** @description The hold that continues this one after a capture with `final: false` or an adjustment. */
+      renewed_by?: bigint;
     };
     /** @description The refunds of a transfer, as far as you may read them. */
     RefundStatus: {
@@ -1394,6 +1480,8 @@ export const shapes = {
       user_data_64: "u64",
       user_data_32: 4294967295,
       metadata: "metadata",
+      overdraft_limit: "u128",
+      available_with_overdraft: "u128",
     },
   },
   AccountPage: { required: ["accounts"], fields: { accounts: ["StoredAccount"] } },
@@ -1458,6 +1546,7 @@ export const shapes = {
       hold: "HoldStatus",
       refunds: "RefundStatus",
       refund_of: "u128",
+      renewal_of: "u128",
       transaction_id: "u128",
       debtor: "Party",
       creditor: "Party",
@@ -1476,10 +1565,11 @@ export const shapes = {
     required: ["account_id", "ledger", "side", "amount"],
     fields: { account_id: "u128", ledger: 4294967295, amount: "u128" },
   },
+  PostingInput: { required: ["side", "amount"], fields: { amount: "u128", account_id: "u128", ledger: 4294967295 } },
   CreateTransaction: {
     required: ["postings", "code"],
     fields: {
-      postings: ["Posting"],
+      postings: ["PostingInput"],
       code: 65535,
       id: "u128",
       metadata: "metadata",
@@ -1509,9 +1599,25 @@ export const shapes = {
       metadata: "metadata",
     },
   },
+  TransactionUpdate: {
+    required: ["id", "code", "state", "totals", "postings"],
+    fields: { id: "u128", code: 65535, totals: ["TransactionTotals"], postings: ["Posting"], metadata: "metadata" },
+  },
   Problem: { required: ["type", "title", "status", "code", "detail", "outcome"], fields: {} },
   CreateRefund: { required: ["amount"], fields: { amount: "u128", id: "u128", metadata: "metadata" } },
   CreateReversal: { required: [], fields: { id: "u128", metadata: "metadata" } },
+  RefundTransaction: {
+    required: [],
+    fields: {
+      id: "u128",
+      amount: "u128",
+      accounts: ["AccountAmount"],
+      transfers: ["TransferAmount"],
+      metadata: "metadata",
+    },
+  },
+  AccountAmount: { required: ["amount"], fields: { amount: "u128", account_id: "u128" } },
+  TransferAmount: { required: ["transfer_id", "amount"], fields: { transfer_id: "u128", amount: "u128" } },
   CaptureTransaction: {
     required: [],
     fields: {
@@ -1522,18 +1628,10 @@ export const shapes = {
       metadata: "metadata",
     },
   },
-  AccountAmount: { required: ["account_id", "amount"], fields: { account_id: "u128", amount: "u128" } },
-  TransferAmount: { required: ["transfer_id", "amount"], fields: { transfer_id: "u128", amount: "u128" } },
   VoidTransaction: { required: [], fields: { id: "u128", metadata: "metadata" } },
-  RefundTransaction: {
+  AdjustHold: {
     required: [],
-    fields: {
-      id: "u128",
-      amount: "u128",
-      accounts: ["AccountAmount"],
-      transfers: ["TransferAmount"],
-      metadata: "metadata",
-    },
+    fields: { id: "u128", add_amount: "u128", add_accounts: ["AccountAmount"], timeout: 4294967295 },
   },
   QueryPayments: {
     required: [],
@@ -1550,6 +1648,7 @@ export const shapes = {
   UpdateWebhook: { required: [], fields: { batch_max: 4294967295 } },
   ReplayWebhook: { required: [], fields: {} },
   RotateWebhookSecret: { required: [], fields: { overlap_hours: 4294967295 } },
+  SetOverdraft: { required: ["limit"], fields: { limit: "u128" } },
   Booking: {
     required: ["id", "status", "timestamp", "repeated"],
     fields: { id: "u128", timestamp: "u128", amount: "u128" },
@@ -1573,6 +1672,7 @@ export const shapes = {
     required: [],
     fields: {
       transfer: "StoredTransfer",
+      transaction: "TransactionUpdate",
       transfer_id: "u128",
       debit_account_id: "u128",
       credit_account_id: "u128",
@@ -1598,9 +1698,13 @@ export const shapes = {
   WebhookList: { required: ["webhooks"], fields: { webhooks: ["StoredWebhook"] } },
   Placement: { required: ["shards"], fields: { shards: ["ShardPlacement"] } },
   ShardPlacement: { required: ["weight"], fields: { weight: 4294967295 } },
+  AccountOverdraft: {
+    required: ["account_id", "overdraft_limit"],
+    fields: { account_id: "u128", overdraft_limit: "u128" },
+  },
   HoldStatus: {
     required: ["state"],
-    fields: { expires_at: "u128", resolved_at: "u128", resolved_by: "u128", posted_amount: "u128" },
+    fields: { expires_at: "u128", resolved_at: "u128", resolved_by: "u128", posted_amount: "u128", renewed_by: "u128" },
   },
   RefundStatus: {
     required: ["refunded", "refundable", "ids"],

@@ -171,7 +171,10 @@ export class Transport {
     const nodeMs = Math.ceil(Math.max(1, timeoutMs * 0.9, timeoutMs - 100));
     const headers: http.OutgoingHttpHeaders = { "Request-Timeout": `${Math.min(nodeMs, REQUEST_TIMEOUT_MAX_MS)}ms` };
     // A proposal for a shared batch could later book transfers that were reported as not done.
-    if (!request.path.startsWith("/v1/webhooks")) headers["Shanraq-Propose"] = "false";
+    if (!request.path.startsWith("/v1/webhooks")) {
+      // A review by itself covers only payments.
+      headers["Shanraq-Propose"] = request.review && request.path.endsWith("/overdraft") ? "true" : "false";
+    }
     if (request.review) headers["Shanraq-Review"] = "true";
     if (request.idempotencyKey !== undefined) headers["Idempotency-Key"] = request.idempotencyKey;
     if (request.body !== undefined) headers["Content-Type"] = "application/json";

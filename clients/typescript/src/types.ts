@@ -18,7 +18,11 @@ export type Webhook = Schemas["StoredWebhook"];
 export type Transfer = Schemas["StoredTransfer"];
 
 export type NewAccount = Schemas["NewAccount"];
-export type NewTransaction = Schemas["CreateTransaction"];
+/** A posting that may have an `account_number` in place of the id, and a `currency` in place of the ledger. */
+export type PostingInput = Schemas["PostingInput"];
+export type TransactionInput = Schemas["CreateTransaction"];
+/** A `TransactionInput` whose postings all have an `account_id` and a `ledger`. */
+export type NewTransaction = Omit<TransactionInput, "postings"> & { postings: Posting[] };
 /** Only a transfer that posts or voids a hold may omit `amount`. */
 export type NewTransfer = Schemas["NewTransfer"] | (Partial<Schemas["NewTransfer"]> & { pending_id: bigint });
 /** Without an `amount`, the whole hold is captured. */
@@ -30,6 +34,12 @@ export type NewReversal = Omit<Schemas["CreateReversal"], "id"> & { id?: bigint;
 export type TransactionFollowUp = Omit<Schemas["VoidTransaction"], "id"> & { id?: bigint; transaction_id: bigint };
 /** Captures or refunds one `amount`, which the node divides, or amounts by account or leg, or else everything. */
 export type TransactionAmounts = Schemas["RefundTransaction"] & { transaction_id: bigint };
+export type TransactionCapture = Schemas["CaptureTransaction"] & { transaction_id: bigint };
+export type TransactionAdjustment = Schemas["AdjustHold"] & { transaction_id: bigint };
+/** In these three, `transfer_id` is the id of the first hold. */
+export type TransferCapture = Schemas["CaptureTransaction"] & { transfer_id: bigint };
+export type TransferVoid = Schemas["VoidTransaction"] & { transfer_id: bigint };
+export type TransferAdjustment = Schemas["AdjustHold"] & { transfer_id: bigint };
 
 /** `limit` is the size of a page, and does not end the iteration. */
 export type AccountFilter = Schemas["QueryAccounts"];

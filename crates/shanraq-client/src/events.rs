@@ -1,6 +1,6 @@
 //! Follows the ledger's events, in order and across outages.
 
-use crate::money::StoredTransfer;
+use crate::money::{StoredTransfer, TransactionStatus};
 use crate::{Client, Request, RequestError};
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -33,6 +33,8 @@ pub struct Event {
 pub struct EventData {
     /// The transfer or expiry.
     pub transfer: Option<StoredTransfer>,
+    /// For `transaction.updated`: the whole transaction after the change.
+    pub transaction: Option<TransactionStatus>,
     /// All other fields.
     #[serde(flatten)]
     pub other: Map<String, Value>,
@@ -56,7 +58,7 @@ pub struct EventStream {
 
 impl Client {
     /// Follows the events after `cursor`, or from the beginning. The cursor `now` is resolved before this call returns.
-    /// Empty `types` select all.
+    /// Empty `types` select all but `transaction.updated`.
     ///
     /// # Errors
     /// [`RequestError`] if `now` cannot be resolved.

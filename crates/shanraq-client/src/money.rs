@@ -1,18 +1,25 @@
-//! Payments over REST: references, idempotency keys, previews, held transactions, refunds and reversals.
+//! Payments over REST: references, idempotency keys, previews, held transactions, refunds, reversals and overdrafts.
 //!
 //! Each call is a request of its own, and is retried with the same id. A write returns `Ok` only if the ledger accepted
 //! it, now or earlier. [`RequestError`] tells a refusal from a conflict and from an unknown outcome.
 
+mod holds;
 mod requests;
 mod responses;
 
-pub use requests::{Details, FollowUp, LegAmount, NewTransaction, Portion};
-pub use responses::{Booking, CommittedTransaction, Payment, Preview, PreviewedAccount, StoredTransfer};
+pub use holds::{Adjustment, Held, Remainder};
+pub use requests::{
+    AccountKey, Details, FollowUp, LegAmount, NamedPosting, NamedTransaction, NewTransaction, Portion,
+};
+pub use responses::{
+    Booking, CommittedTransaction, Overdraft, Payment, Preview, PreviewedAccount, StoredTransfer,
+    TransactionStatus, TransactionTotals,
+};
 
 use crate::{Client, Page, Request, RequestError};
-use ledger::{Amount, Transfer, TransferId};
+use ledger::{AccountId, Amount, Transfer, TransferId};
 use responses::{PaymentPage, TransactionResult};
-use serde_json::json;
+use serde_json::{Value, json};
 
 impl Client {
     /// Books one transfer, hold, capture or void. The transfer needs an id, also with an idempotency key.
@@ -30,10 +37,24 @@ impl Client {
         &self,
         transaction: &NewTransaction,
     ) -> Result<CommittedTransaction, RequestError> {
-        let mut request = Request::post("/v1/transactions", transaction.to_json()).idempotent();
-        request
-            .idempotency_key
-            .clone_from(&transaction.details.idempotency_key);
+        self.commit(transaction.to_json(), &transaction.details).await
+    }
+
+    /// [`Client::book_transaction`] with account numbers and currency codes.
+    pub async fn book_named_transaction(
+        &self,
+        transaction: &NamedTransaction,
+    ) -> Result<CommittedTransaction, RequestError> {
+        self.commit(transaction.to_json(), &transaction.details).await
+    }
+
+    async fn commit(
+        &self,
+        transaction: Value,
+        details: &Details,
+    ) -> Result<CommittedTransaction, RequestError> {
+        let mut request = Request::post("/v1/transactions", transaction).idempotent();
+        request.idempotency_key.clone_from(&details.idempotency_key);
         self.request::<TransactionResult>(&request).await?.committed()
     }
 
@@ -52,6 +73,15 @@ impl Client {
         self.request(&request.read_only()).await
     }
 
+    /// [`Client::preview_transaction`] with account numbers and currency codes.
+    pub async fn preview_named_transaction(
+        &self,
+        transaction: &NamedTransaction,
+    ) -> Result<Preview, RequestError> {
+        let request = Request::post("/v1/transactions/preview", transaction.to_json());
+        self.request(&request.read_only()).await
+    }
+
     /// Captures a held transaction in full, or with an amount for every leg. What is not captured is released.
     pub async fn capture_transaction(
         &self,
@@ -62,17 +92,6 @@ impl Client {
         let path = format!("/v1/transactions/{transaction}/capture");
         self.request(&capture.to_request(path, requests::amounts_json(amounts)))
             .await
-    }
-
-    /// Captures a portion of a held transaction, and releases the rest.
-    pub async fn capture_portion(
-        &self,
-        transaction: u128,
-        portion: &Portion,
-        capture: &FollowUp,
-    ) -> Result<Booking, RequestError> {
-        let path = format!("/v1/transactions/{transaction}/capture");
-        self.request(&capture.to_request(path, portion.to_json())).await
     }
 
     /// Releases a held transaction.
@@ -143,6 +162,29 @@ impl Client {
             .request::<responses::StoredTransaction>(&request)
             .await?
             .transfers)
+    }
+
+    /// Returns a transaction's state, and its held, captured and refundable amounts.
+    pub async fn transaction_status(&self, transaction: u128) -> Result<TransactionStatus, RequestError> {
+        self.request(&Request::new("GET", format!("/v1/transactions/{transaction}")))
+            .await
+    }
+
+    /// Sets how far an account's debits and holds may exceed its posted credits. 0 removes the limit.
+    ///
+    /// A raise that needs approval is [`RequestError::Invalid`], or waits after [`Client::with_review`].
+    pub async fn set_overdraft(&self, account: AccountId, limit: Amount) -> Result<(), RequestError> {
+        let request = Request::new("PUT", format!("/v1/accounts/{account}/overdraft"));
+        let request = request.body(json!({ "limit": limit.to_string() })).idempotent();
+        self.request::<responses::AccountOverdraft>(&request)
+            .await
+            .map(drop)
+    }
+
+    /// Returns an account's overdraft limit, and what it can still pay.
+    pub async fn overdraft(&self, account: AccountId) -> Result<Overdraft, RequestError> {
+        self.request(&Request::new("GET", format!("/v1/accounts/{account}")))
+            .await
     }
 
     /// Returns the payment that a transfer belongs to.

@@ -75,7 +75,10 @@ impl Problem {
     /// Whether the refusal leaves the id free although its cause can pass, so that a delayed attempt can still succeed.
     fn is_provisional(&self) -> bool {
         let result = self.result.as_deref().unwrap_or_default();
-        result == "transfer_not_refundable" || result.starts_with("overflows_")
+        matches!(
+            result,
+            "transfer_not_refundable" | "exceeds_pending_transfer_amount"
+        ) || result.starts_with("overflows_")
     }
 }
 
@@ -315,7 +318,9 @@ impl Client {
             .header("request-timeout", format!("{timeout_ms}ms"));
         // A proposal could later book a payment that was reported as not done.
         if !request.path.starts_with("/v1/webhooks") {
-            builder = builder.header("shanraq-propose", "false");
+            // A review by itself covers only payments.
+            let proposes = self.wants_review && request.path.ends_with("/overdraft");
+            builder = builder.header("shanraq-propose", proposes.to_string());
         }
         if self.wants_review {
             builder = builder.header(wire::REVIEW, "true");

@@ -1,5 +1,5 @@
 //! Builds the client libraries in `clients`, runs their tutorials and the conformance suite, and runs the
-//! marketplace example.
+//! recipes and the marketplace example.
 
 use crate::guide;
 use anyhow::{Context, Result, ensure};
@@ -16,6 +16,7 @@ use tooling::{go, node_js, python};
 /// The directories in `clients` that have a `build.sh`. The Rust client is built with the workspace.
 const LANGUAGES: &[&str] = &["python", "typescript", "go", "java"];
 const SUITE: &str = "clients/conformance";
+const RECIPES: &str = "docs/recipes";
 
 /// Checks every library, even after one has failed.
 pub fn run() -> Result<()> {
@@ -36,6 +37,10 @@ pub fn run() -> Result<()> {
             checks.test_library(language, &folder.path().join(language)),
         ));
     }
+    results.push((
+        "the recipes",
+        checks.run_recipes(&folder.path().join("python/venv/bin/python")),
+    ));
     results.push(("the marketplace example", checks.run_marketplace()));
     let failures: Vec<String> = results
         .into_iter()
@@ -105,6 +110,28 @@ impl Checks {
         let mut suite = self.command(&workspace_root().join(SUITE).join("run.py"));
         suite.args(["--seed", "1", "--binary"]).arg(&self.shanraq);
         run_command(suite.arg(format!("--driver={name}={}", driver.display())))
+    }
+
+    /// Runs each page's Python blocks in order, as separate programs, against a node of its own.
+    fn run_recipes(&self, python: &Path) -> Result<()> {
+        for entry in fs::read_dir(workspace_root().join(RECIPES))? {
+            let page = format!("{RECIPES}/{}", entry?.file_name().display());
+            guide::check_excerpts(&page)?;
+            let text = fs::read_to_string(workspace_root().join(&page))?;
+            let mut programs = guide::fenced_blocks(&text);
+            programs.retain(|block| block.language == "python");
+            ensure!(!programs.is_empty(), "{page} has no Python program");
+            let node = Node::start(&self.shanraq)?;
+            for program in programs {
+                let mut command = self.command(python);
+                // Without -E, the variable PYTHONOPTIMIZE could disable the assertions.
+                command.args(["-E", "-c", &program.text]);
+                capture(command.env("SHANRAQ_ADDRESS", &node.address)).with_context(|| page.clone())?;
+            }
+            node.stop()?;
+            println!("{page} passed");
+        }
+        Ok(())
     }
 
     fn run_marketplace(&self) -> Result<()> {

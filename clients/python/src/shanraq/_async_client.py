@@ -25,7 +25,9 @@ from shanraq._transport import Request, Transport
 from shanraq._values import RequestModel, ResponseModel, encode, encode_json, exact_integer, moment_text
 from shanraq.errors import NotDone, Unknown, Waiting
 from shanraq.models import (
+    AccountOverdraft,
     AccountPage,
+    AdjustHold,
     Balance,
     Booking,
     CancelResult,
@@ -46,6 +48,7 @@ from shanraq.models import (
     RefundTransaction,
     ReplayWebhook,
     RotateWebhookSecret,
+    SetOverdraft,
     StoredAccount,
     StoredTransaction,
     StoredTransfer,
@@ -61,6 +64,8 @@ from shanraq.models import (
 T = TypeVar("T")
 Reply = TypeVar("Reply", bound=ResponseModel)
 Metadata = dict[str, Any]
+AccountAmounts = Mapping[int, int] | Mapping[str, int] | Mapping[int | str, int]
+"""Amounts by account. An `int` key is an id, and a `str` key is an account number."""
 
 APPROVAL_REQUIRED = "API-0060"
 
@@ -145,6 +150,15 @@ class AsyncClient:
         """Creates up to 8,190 accounts. A refusal raises nothing, so check `done` in each receipt."""
         return await self._create("accounts", AccountReceipt, list(accounts), idempotency_key)
 
+    async def set_overdraft(self, account_id: int, limit: int) -> AccountOverdraft:
+        """Sets how far an account's debits and holds may exceed its posted credits. 0 removes the limit.
+
+        A raise that needs approval raises `Invalid`, or `Waiting` after `with_review`.
+        """
+        path = f"/v1/accounts/{_id(account_id, 'account_id')}/overdraft"
+        request = Request("PUT", path, AccountOverdraft.model_validate, encode(SetOverdraft(limit=limit)))
+        return await self._write(request, [], self._deadline())
+
     async def transfer(self, transfer: NewTransfer, *, idempotency_key: str | None = None) -> TransferReceipt:
         """Creates one transfer, or raises `Refused`. Concurrent calls share requests."""
         is_alone = self._review or idempotency_key is not None
@@ -177,7 +191,7 @@ class AsyncClient:
         deadline, id = self._deadline(), transaction.id
         if id is None and idempotency_key is None:
             debited = (posting.account_id for posting in transaction.postings if posting.side == "debit")
-            id = await self._ids.new_id(next(debited, 0), deadline)
+            id = await self._ids.new_id(next(filter(None, debited), 0), deadline)
         body = _encode_with_id(transaction, id)
         request = Request(
             "POST",
@@ -237,6 +251,52 @@ class AsyncClient:
             idempotency_key=idempotency_key,
         )
 
+    async def capture_transfer(
+        self,
+        hold_id: int,
+        amount: int | None = None,
+        *,
+        final: bool = True,
+        id: int | None = None,
+        metadata: Metadata | None = None,
+        idempotency_key: str | None = None,
+    ) -> Booking:
+        """Posts `amount` of what remains of a hold, by default all. With `final=False`, the rest stays held.
+
+        Unlike `capture`, it also works after an earlier capture or an adjustment. It books a transaction.
+        """
+        fields = {"id": id, "amount": amount, "final": _final(final), "metadata": metadata}
+        return await self._follow_up(
+            "/v1/transfers/{}/capture", hold_id, CaptureTransaction, fields, idempotency_key
+        )
+
+    async def void_transfer(
+        self,
+        hold_id: int,
+        *,
+        id: int | None = None,
+        metadata: Metadata | None = None,
+        idempotency_key: str | None = None,
+    ) -> Booking:
+        """Releases what remains of a hold. Unlike `void`, it also works after a capture or an adjustment."""
+        fields = {"id": id, "metadata": metadata}
+        return await self._follow_up(
+            "/v1/transfers/{}/void", hold_id, VoidTransaction, fields, idempotency_key
+        )
+
+    async def adjust_transfer(
+        self,
+        hold_id: int,
+        *,
+        add_amount: int | None = None,
+        timeout: int | None = None,
+        id: int | None = None,
+        idempotency_key: str | None = None,
+    ) -> Booking:
+        """Holds `add_amount` more, or moves the expiry to `timeout` seconds from now, where 0 is never."""
+        fields = {"id": id, "add_amount": add_amount, "timeout": timeout}
+        return await self._follow_up("/v1/transfers/{}/adjust", hold_id, AdjustHold, fields, idempotency_key)
+
     async def refund(
         self,
         transfer_id: int,
@@ -273,17 +333,23 @@ class AsyncClient:
         amounts: Mapping[int, int] | None = None,
         *,
         amount: int | None = None,
-        accounts: Mapping[int, int] | None = None,
+        accounts: AccountAmounts | None = None,
+        final: bool = True,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
     ) -> Booking:
-        """Posts a held transaction and releases the rest. By default, it posts everything.
+        """Posts a held transaction, by default in full. With `final=False`, the rest stays held.
 
         The node divides `amount` among the legs. Alternatively, give an amount for every credited account in
         `accounts`, or for every leg in `amounts`.
         """
-        fields = {"id": id, "metadata": metadata, **_portion(amount, accounts, amounts)}
+        fields = {
+            "id": id,
+            "final": _final(final),
+            "metadata": metadata,
+            **_portion(amount, accounts, amounts),
+        }
         return await self._follow_up(
             "/v1/transactions/{}/capture", transaction_id, CaptureTransaction, fields, idempotency_key
         )
@@ -302,13 +368,37 @@ class AsyncClient:
             "/v1/transactions/{}/void", transaction_id, VoidTransaction, fields, idempotency_key
         )
 
+    async def adjust_transaction(
+        self,
+        transaction_id: int,
+        *,
+        add_amount: int | None = None,
+        add_accounts: AccountAmounts | None = None,
+        timeout: int | None = None,
+        id: int | None = None,
+        idempotency_key: str | None = None,
+    ) -> Booking:
+        """Increases a held transaction, or moves its expiry to `timeout` seconds from now, where 0 is never.
+
+        The node divides `add_amount` among the legs. `add_accounts` has amounts for credited accounts.
+        """
+        fields = {
+            "id": id,
+            "add_amount": add_amount,
+            "add_accounts": _by_account(add_accounts),
+            "timeout": timeout,
+        }
+        return await self._follow_up(
+            "/v1/transactions/{}/adjust", transaction_id, AdjustHold, fields, idempotency_key
+        )
+
     async def refund_transaction(
         self,
         transaction_id: int,
         amounts: Mapping[int, int] | None = None,
         *,
         amount: int | None = None,
-        accounts: Mapping[int, int] | None = None,
+        accounts: AccountAmounts | None = None,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
@@ -354,7 +444,7 @@ class AsyncClient:
         return await self._read("/v1/transactions/preview", Preview, transaction)
 
     async def get_transaction(self, id: int) -> StoredTransaction:
-        """Returns a transaction with its legs. If there is none, raises `Invalid` with the status 404."""
+        """Returns a transaction with its state, totals and legs, or raises `Invalid` with the status 404."""
         return await self._read(f"/v1/transactions/{_id(id, 'id')}", StoredTransaction)
 
     async def get_payment(self, transfer_id: int) -> Payment:
@@ -569,16 +659,24 @@ def _webhook(id: int) -> str:
 
 
 def _portion(
-    amount: int | None, accounts: Mapping[int, int] | None, legs: Mapping[int, int] | None
+    amount: int | None, accounts: AccountAmounts | None, legs: Mapping[int, int] | None
 ) -> dict[str, Any]:
-    def listed(key: str, amounts: Mapping[int, int] | None) -> list[dict[str, int]] | None:
-        return None if amounts is None else [{key: id, "amount": it} for id, it in amounts.items()]
+    transfers = None if legs is None else [{"transfer_id": id, "amount": it} for id, it in legs.items()]
+    return {"amount": amount, "accounts": _by_account(accounts), "transfers": transfers}
 
-    return {
-        "amount": amount,
-        "accounts": listed("account_id", accounts),
-        "transfers": listed("transfer_id", legs),
-    }
+
+def _by_account(amounts: AccountAmounts | None) -> list[dict[str, Any]] | None:
+    if amounts is None:
+        return None
+    return [
+        {"account_number" if isinstance(account, str) else "account_id": account, "amount": amount}
+        for account, amount in amounts.items()
+    ]
+
+
+def _final(final: bool) -> bool | None:
+    """Omits the default, so that a capture stays the same request for its key, and for older nodes."""
+    return None if final is True else final
 
 
 def _encode_with_id(model: RequestModel, id: int | None) -> bytes:

@@ -19,6 +19,7 @@ T = TypeVar("T")
 BACKOFF_FIRST_S = 0.025
 BACKOFF_MAX_S = 1.0
 ATTEMPT_MIN_S = 0.1
+PROVISIONAL_RESULTS = {"exceeds_pending_transfer_amount", "transfer_not_refundable"}
 
 _log = logging.getLogger("shanraq")
 
@@ -67,7 +68,7 @@ async def retry(
 
 def _is_provisional(result: str) -> bool:
     """Whether a refusal leaves the id free although its cause can pass, so a delayed attempt can succeed."""
-    return result == "transfer_not_refundable" or result.startswith("overflows_")
+    return result in PROVISIONAL_RESULTS or result.startswith("overflows_")
 
 
 def _final_error(failure: Failure, ids: Sequence[int], is_in_doubt: bool) -> ShanraqError:

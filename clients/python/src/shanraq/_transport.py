@@ -165,7 +165,9 @@ class Transport(ProcessLocal):
         headers["Request-Timeout"] = _request_timeout(deadline - time.monotonic(), request.wait_s)
         # A proposal for a shared batch could later book transfers that were reported as not done.
         if not request.path.startswith("/v1/webhooks"):
-            headers["Shanraq-Propose"] = "false"
+            # A review by itself covers only payments.
+            proposes = request.review and request.path.endswith("/overdraft")
+            headers["Shanraq-Propose"] = "true" if proposes else "false"
         is_reusable = False
         try:
             with (

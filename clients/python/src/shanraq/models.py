@@ -409,6 +409,14 @@ class StoredAccount(ResponseModel):
     """
     The number that it was given, if any.
     """
+    overdraft_limit: U128 | None = None
+    """
+    How far its debits and holds may exceed its posted credits. Absent if it has no overdraft.
+    """
+    available_with_overdraft: SignedAmount | None = None
+    """
+    `available` plus `overdraft_limit`: what the account can still pay. Absent if it has no overdraft.
+    """
 
 
 class AccountPage(ResponseModel):
@@ -550,20 +558,12 @@ class CancelResult(ResponseModel):
 
 class Posting(RequestModel):
     """
-    One debit or credit of a transaction.
+    One debit or credit of a new transaction. It needs `account_id` or `account_number`. It needs `ledger` or `currency`, unless the transaction has a `currency`.
     """
 
     model_config = ConfigDict(
         arbitrary_types_allowed=True,
     )
-    account_id: U128
-    """
-    The account.
-    """
-    ledger: U32
-    """
-    The account's ledger.
-    """
     side: Literal["debit", "credit"]
     """
     Whether the posting debits or credits the account.
@@ -571,6 +571,22 @@ class Posting(RequestModel):
     amount: U128
     """
     In minor units; must be greater than 0.
+    """
+    account_id: U128 | None = None
+    """
+    The account.
+    """
+    account_number: str | None = None
+    """
+    The account's IBAN or other number, in place of `account_id`.
+    """
+    ledger: U32 | None = None
+    """
+    The account's ledger.
+    """
+    currency: str | None = None
+    """
+    The code of the ledger's currency, such as EUR, in place of `ledger`.
     """
 
 
@@ -601,6 +617,10 @@ class CreateTransaction(RequestModel):
     reference: str | None = None
     """
     Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+    """
+    currency: str | None = None
+    """
+    The currency code for the postings that have neither `ledger` nor `currency`.
     """
     pending: bool | None = None
     """
@@ -825,19 +845,23 @@ class CreateReversal(RequestModel):
 
 class AccountAmount(RequestModel):
     """
-    How much to capture for one account that a transaction credits, or to refund from it.
+    How much to capture or add for one account that a transaction credits, or to refund from it.
     """
 
     model_config = ConfigDict(
         arbitrary_types_allowed=True,
     )
-    account_id: U128
-    """
-    An account that the transaction credits.
-    """
     amount: U128
     """
     In minor units.
+    """
+    account_id: U128 | None = None
+    """
+    An account that the transaction credits.
+    """
+    account_number: str | None = None
+    """
+    Its IBAN or other number, in place of `account_id`.
     """
 
 
@@ -859,9 +883,43 @@ class TransferAmount(RequestModel):
     """
 
 
+class CaptureTransaction(RequestModel):
+    """
+    The capture of a held transaction or of one hold. Give at most one of `amount`, `accounts` and `transfers`, or none to capture all that is held.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    id: U128 | None = None
+    """
+    The id of the capture, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+    """
+    amount: U128 | None = None
+    """
+    In minor units. It is divided among the transfers in proportion to what they hold.
+    """
+    accounts: list[AccountAmount] | None = None
+    """
+    At least one amount must be above 0. A final capture must list every account for which something is held.
+    """
+    transfers: list[TransferAmount] | None = None
+    """
+    At least one amount must be above 0. A final capture must list every transfer that still holds something.
+    """
+    final: bool | None = None
+    """
+    With `false`, the rest stays held for further captures. Default: `true`, which releases it.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes. Stored encrypted.
+    """
+
+
 class VoidTransaction(RequestModel):
     """
-    The release of a held transaction.
+    The release of what a transaction or one hold still holds.
     """
 
     model_config = ConfigDict(
@@ -877,9 +935,9 @@ class VoidTransaction(RequestModel):
     """
 
 
-class RefundTransaction(RequestModel):
+class AdjustHold(RequestModel):
     """
-    A refund of a transaction. Give at most one of `amount`, `accounts` and `transfers`, or none to refund all that remains.
+    An increase or an extension of a held transaction or of one hold. Give `add_amount` or `add_accounts`, a `timeout`, or both.
     """
 
     model_config = ConfigDict(
@@ -887,23 +945,19 @@ class RefundTransaction(RequestModel):
     )
     id: U128 | None = None
     """
-    The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+    The id of the adjustment, which is a transaction of its own. A retry with the same id changes nothing more. Omit it to derive it from the `Idempotency-Key`.
     """
-    amount: U128 | None = None
+    add_amount: U128 | None = None
     """
-    In minor units. It is divided among the transfers in proportion to what remains of them.
+    How much more to hold, in minor units. It is divided among the transfers in proportion to what they hold.
     """
-    accounts: list[AccountAmount] | None = None
+    add_accounts: list[AccountAmount] | None = None
     """
-    Only the listed accounts pay back.
+    How much more to hold for each listed account.
     """
-    transfers: list[TransferAmount] | None = None
+    timeout: U32 | None = None
     """
-    Only the listed transfers are refunded.
-    """
-    metadata: dict[str, Any] | None = None
-    """
-    Any JSON object of at most 4096 bytes. Stored encrypted.
+    The seconds from now until it expires, or 0 for never. Default: the expiry stays.
     """
 
 
@@ -1034,6 +1088,20 @@ class RotateWebhookSecret(RequestModel):
     """
 
 
+class SetOverdraft(RequestModel):
+    """
+    A new overdraft limit.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    limit: U128
+    """
+    How far the account's debits and holds may exceed its posted credits, in minor units. 0 removes the limit.
+    """
+
+
 class Booking(ResponseModel):
     """
     A transfer that the ledger has accepted.
@@ -1044,7 +1112,7 @@ class Booking(ResponseModel):
     )
     id: U128
     """
-    The id of the transfer, or of the transaction that captures, voids or refunds another.
+    The id of the transfer, or of the transaction that captures, voids, adjusts or refunds another.
     """
     status: str
     """
@@ -1173,6 +1241,24 @@ class ShardPlacement(ResponseModel):
     """
 
 
+class AccountOverdraft(ResponseModel):
+    """
+    An account's overdraft limit.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    account_id: U128
+    """
+    The account.
+    """
+    overdraft_limit: U128
+    """
+    In minor units.
+    """
+
+
 class HoldStatus(ResponseModel):
     """
     What became of a hold.
@@ -1199,7 +1285,11 @@ class HoldStatus(ResponseModel):
     """
     posted_amount: U128 | None = None
     """
-    The part of the hold that was posted, in minor units. The rest was released.
+    The part of the hold that was posted, in minor units. The rest was released, unless the hold was renewed.
+    """
+    renewed_by: U128 | None = None
+    """
+    The hold that continues this one after a capture with `final: false` or an adjustment.
     """
 
 
@@ -1369,6 +1459,10 @@ class StoredTransfer(ResponseModel):
     """
     The transfer that this one refunds.
     """
+    renewal_of: U128 | None = None
+    """
+    For a hold that continues another after a capture with `final: false` or an adjustment: the first hold.
+    """
     transaction_id: U128 | None = None
     """
     The transaction of which it is a leg. Absent if that was booked before rules version 9.
@@ -1472,7 +1566,7 @@ class StoredTransaction(ResponseModel):
     """
     postings: list[StoredPosting]
     """
-    The debits and credits, summed by account and side. A capture omits what it only released.
+    The debits and credits, summed by account and side. A capture omits what it only released or kept.
     """
     transfers: list[StoredTransfer]
     """
@@ -1508,9 +1602,47 @@ class StoredTransaction(ResponseModel):
     """
 
 
-class CaptureTransaction(RequestModel):
+class TransactionUpdate(ResponseModel):
     """
-    The capture of a held transaction. What is not captured is released. Give at most one of `amount`, `accounts` and `transfers`, or none to capture everything.
+    A transaction directly after a change.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    id: U128
+    """
+    The id of the transaction that was booked or held.
+    """
+    code: int
+    """
+    The user-defined transaction category.
+    """
+    state: str
+    """
+    `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+    """
+    totals: list[TransactionTotals]
+    """
+    What has become of its amounts, for each ledger.
+    """
+    postings: list[StoredPosting]
+    """
+    The debits and credits, as they were first booked or held.
+    """
+    reference: str | None = None
+    """
+    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+
+
+class RefundTransaction(RequestModel):
+    """
+    A refund of a transaction. Give at most one of `amount`, `accounts` and `transfers`, or none to refund all that remains.
     """
 
     model_config = ConfigDict(
@@ -1518,19 +1650,19 @@ class CaptureTransaction(RequestModel):
     )
     id: U128 | None = None
     """
-    The id of the capture, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+    The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
     """
     amount: U128 | None = None
     """
-    In minor units. It is divided among the transfers in proportion to what they hold.
+    In minor units. It is divided among the transfers in proportion to what remains of them.
     """
     accounts: list[AccountAmount] | None = None
     """
-    It must list every credited account, and at least one amount must be above 0.
+    Only the listed accounts pay back.
     """
     transfers: list[TransferAmount] | None = None
     """
-    It must list every transfer, and at least one amount must be above 0.
+    Only the listed transfers are refunded.
     """
     metadata: dict[str, Any] | None = None
     """
@@ -1580,7 +1712,7 @@ class Payment(ResponseModel):
     """
     follow_ups: list[StoredTransfer]
     """
-    Its captures, voids, expiries and refunds, oldest first, with up to 1,000 refunds of each leg.
+    Its captures, voids, renewals, expiries and refunds, oldest first, with up to 1,000 refunds of each leg.
     """
     booked_by: str | None = None
     """
@@ -1621,6 +1753,10 @@ class EventData(ResponseModel):
     transfer: StoredTransfer | None = None
     """
     The transfer or expiry, with the totals of its accounts after it.
+    """
+    transaction: TransactionUpdate | None = None
+    """
+    The whole transaction after the change.
     """
     transfer_id: U128 | None = None
     """

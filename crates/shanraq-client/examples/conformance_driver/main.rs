@@ -52,8 +52,11 @@ fn options() -> Result<Options, Failure> {
 }
 
 async fn execute(client: &Client, request: &Value) -> Result<Value, Error> {
-    let fits_grpc = !rest::is_needed(request) && request["pending"] != true && request["reference"].is_null();
     match request["op"].as_str().expect("a request has an op") {
+        "transactions" => {
+            let calls = items(&request["transactions"]).map(|it| transaction(client, it));
+            Ok(json!({"outcomes": futures::future::join_all(calls).await}))
+        }
         "create_accounts" => create_accounts(client, request).await,
         "transfers" => {
             let calls = items(&request["transfers"]).map(|it| transfer(client, it, TransferFlags::empty()));
@@ -62,8 +65,8 @@ async fn execute(client: &Client, request: &Value) -> Result<Value, Error> {
         "hold" => transfer(client, &request["transfer"], TransferFlags::PENDING).await,
         "capture" => transfer(client, request, TransferFlags::POST_PENDING_TRANSFER).await,
         "void" => transfer(client, request, TransferFlags::VOID_PENDING_TRANSFER).await,
-        "transaction" if fits_grpc => transaction(client, request).await,
-        "balance" if fits_grpc => {
+        "transaction" => Ok(transaction(client, request).await),
+        "balance" if fits_grpc(request) => {
             let account = AccountId(number(&request["account_id"]));
             let totals = client.balance(account, None).await?;
             let (credits, debits) = (totals.credits_posted.0, totals.debits_posted.0);
@@ -87,6 +90,13 @@ async fn execute(client: &Client, request: &Value) -> Result<Value, Error> {
         }
         _ => Ok(rest::outcome(rest::execute(client, request).await)),
     }
+}
+
+fn fits_grpc(request: &Value) -> bool {
+    let has_rest_field = ["pending", "reference", "currency"]
+        .iter()
+        .any(|name| request.get(name).is_some());
+    !rest::is_needed(request) && !has_rest_field
 }
 
 async fn create_accounts(client: &Client, request: &Value) -> Result<Value, Error> {
@@ -191,13 +201,16 @@ fn new_transaction(request: &Value) -> NewTransaction {
     }
 }
 
-async fn transaction(client: &Client, request: &Value) -> Result<Value, Error> {
+async fn transaction(client: &Client, request: &Value) -> Value {
+    if !fits_grpc(request) {
+        return rest::outcome(rest::transaction(client, request).await);
+    }
     let NewTransaction { head, postings, .. } = new_transaction(request);
-    let outcome = client.transaction(&head, &postings).await?;
-    Ok(match outcome {
-        TransactionOutcome::Committed | TransactionOutcome::AlreadyCommitted => answered(None),
-        TransactionOutcome::Refused { result, .. } => answered(Some(result.name())),
-    })
+    match client.transaction(&head, &postings).await {
+        Ok(TransactionOutcome::Committed | TransactionOutcome::AlreadyCommitted) => answered(None),
+        Ok(TransactionOutcome::Refused { result, .. }) => answered(Some(result.name())),
+        Err(error) => failed(&error),
+    }
 }
 
 async fn list(client: &Client, request: &Value) -> Result<Value, Error> {

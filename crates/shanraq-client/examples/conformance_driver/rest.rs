@@ -3,7 +3,10 @@
 use super::{items, new_transaction, new_transfer, number};
 use serde_json::{Value, json};
 use shanraq_client::ledger::{AccountId, Amount, TransferId};
-use shanraq_client::money::{Booking, Details, FollowUp, LegAmount, Portion, Preview};
+use shanraq_client::money::{
+    AccountKey, Adjustment, Booking, Details, FollowUp, Held, LegAmount, NamedPosting, NamedTransaction,
+    Portion, Preview, Remainder,
+};
 use shanraq_client::webhooks::{ReplayFrom, WebhookSettings};
 use shanraq_client::{Client, Request, RequestError, Secret, webhooks};
 
@@ -37,6 +40,7 @@ pub fn outcome(result: Result<Value, RequestError>) -> Value {
             json!({"outcome": "not_done", "status": problem.status, "error": problem.detail})
         }
         Err(RequestError::NotDone(reason)) => json!({"outcome": "not_done", "error": reason}),
+        Err(RequestError::Waiting(problem)) => json!({"outcome": "unknown", "proposal": problem.proposal}),
         Err(error) => json!({"outcome": "unknown", "error": error.to_string()}),
     }
 }
@@ -44,10 +48,12 @@ pub fn outcome(result: Result<Value, RequestError>) -> Value {
 pub async fn execute(client: &Client, request: &Value) -> Result<Value, RequestError> {
     let previewed = |it: Preview| json!({"accepted": it.accepted, "result": it.result});
     Ok(match text(&request["op"]) {
-        "transaction" => {
-            let committed = client.book_transaction(&new_transaction(request)).await?;
-            json!({"id": committed.id.to_string()})
+        "transaction_totals" => {
+            let status = client.transaction_status(number(&request["id"])).await?;
+            let totals = status.totals[0];
+            json!({"state": status.state, "held": totals.held.to_string(), "refundable": totals.refundable.to_string()})
         }
+        "set_overdraft" => set_overdraft(client, request).await?,
         "preview" => {
             let fields = &request["transfer"];
             previewed(client.preview(&new_transfer(fields), &details(fields)).await?)
@@ -82,6 +88,55 @@ pub async fn execute(client: &Client, request: &Value) -> Result<Value, RequestE
             json!({"id": booking.id.to_string()})
         }
     })
+}
+
+pub async fn transaction(client: &Client, request: &Value) -> Result<Value, RequestError> {
+    let plain = new_transaction(request);
+    let committed = match request["currency"].as_str() {
+        None => client.book_transaction(&plain).await?,
+        Some(currency) => {
+            let postings = items(&request["postings"])
+                .zip(&plain.postings)
+                .map(|(fields, posting)| NamedPosting {
+                    account: account_key(fields),
+                    currency: fields["currency"].as_str().unwrap_or(currency).to_owned(),
+                    side: posting.side,
+                    amount: posting.amount,
+                });
+            let named = NamedTransaction {
+                head: plain.head,
+                postings: postings.collect(),
+                hold_timeout_s: plain.hold_timeout_s,
+                details: plain.details,
+            };
+            client.book_named_transaction(&named).await?
+        }
+    };
+    Ok(json!({"id": committed.id.to_string()}))
+}
+
+fn account_key(fields: &Value) -> AccountKey {
+    match fields["account_number"].as_str() {
+        Some(text) => AccountKey::Number(text.to_owned()),
+        None => AccountKey::Id(AccountId(number(&fields["account_id"]))),
+    }
+}
+
+fn account_amounts(list: &Value) -> Option<Vec<(AccountKey, Amount)>> {
+    let item = |it: &Value| (account_key(it), Amount(number(&it["amount"])));
+    Some(list.as_array()?.iter().map(item).collect())
+}
+
+async fn set_overdraft(client: &Client, request: &Value) -> Result<Value, RequestError> {
+    let client = match request["review"] == true {
+        true => client.with_review(),
+        false => client.clone(),
+    };
+    let account = AccountId(number(&request["account_id"]));
+    client
+        .set_overdraft(account, Amount(number(&request["amount"])))
+        .await?;
+    Ok(json!({"available_with_overdraft": client.overdraft(account).await?.available}))
 }
 
 async fn payments(client: &Client, reference: &str) -> Result<Value, RequestError> {
@@ -140,27 +195,35 @@ async fn follow_up(client: &Client, request: &Value) -> Result<Booking, RequestE
     let amounts: Option<Vec<_>> = request
         .get("transfers")
         .map(|all| items(all).map(leg_amount).collect());
-    let amounts = amounts.as_deref();
-    let account_amount = |it: &Value| {
-        (
-            AccountId(number(&it["account_id"])),
-            Amount(number(&it["amount"])),
-        )
-    };
     let total = request.get("amount").map(|it| Portion::Total(Amount(number(it))));
-    let by_account = request
-        .get("accounts")
-        .map(|all| Portion::Accounts(items(all).map(account_amount).collect()));
-    match (text(&request["op"]), total.or(by_account)) {
-        ("capture_transaction", Some(portion)) => {
-            return client.capture_portion(transaction, &portion, &own).await;
-        }
-        ("refund_transaction", Some(portion)) => {
-            return client.refund_portion(transaction, &portion, &own).await;
-        }
-        _ => {}
-    }
+    let portion = total.or(account_amounts(&request["accounts"]).map(Portion::Accounts));
+    let amounts = amounts.as_deref();
+    let held = match transaction {
+        0 => Held::Transfer(transfer),
+        _ => Held::Transaction(transaction),
+    };
+    let remainder = match request["final"] == false {
+        true => Remainder::Keep,
+        false => Remainder::Release,
+    };
+    let is_plain = transaction != 0 && portion.is_none() && remainder == Remainder::Release;
+    let portion = portion
+        .or(amounts.map(|it| Portion::Legs(it.to_vec())))
+        .unwrap_or(Portion::All);
     match text(&request["op"]) {
+        "capture_transaction" | "capture_transfer" if !is_plain => {
+            client.capture_portion(held, &portion, remainder, &own).await
+        }
+        "refund_transaction" if !is_plain => client.refund_portion(transaction, &portion, &own).await,
+        "void_transfer" => client.void_transfer(transfer, &own).await,
+        "adjust_transaction" | "adjust_transfer" => {
+            let adjustment = Adjustment {
+                add_amount: request.get("add_amount").map(|it| Amount(number(it))),
+                add_accounts: account_amounts(&request["add_accounts"]),
+                timeout_s: request.get("timeout").map(number),
+            };
+            client.adjust(held, &adjustment, &own).await
+        }
         "refund" => {
             client
                 .refund(transfer, Amount(number(&request["amount"])), &own)
@@ -176,7 +239,8 @@ async fn follow_up(client: &Client, request: &Value) -> Result<Booking, RequestE
 }
 
 async fn events(client: &Client, request: &Value) -> Result<Value, RequestError> {
-    let mut stream = client.events(request["cursor"].as_str(), &[]).await?;
+    let types: Vec<_> = items(&request["types"]).map(text).collect();
+    let mut stream = client.events(request["cursor"].as_str(), &types).await?;
     if let Some(fields) = request.get("transfer") {
         client.book(&new_transfer(fields), &details(fields)).await?;
     }
@@ -184,9 +248,12 @@ async fn events(client: &Client, request: &Value) -> Result<Value, RequestError>
     for _ in 0..number::<u32>(&request["count"]) {
         let event = stream.next().await?;
         let transfer_id = event.data.transfer.map(|it| it.id.to_string());
-        events.push(
-            json!({"id": event.id, "type": event.kind, "cursor": event.cursor, "transfer_id": transfer_id}),
-        );
+        let mut entry =
+            json!({"id": event.id, "type": event.kind, "cursor": event.cursor, "transfer_id": transfer_id});
+        if let Some(transaction) = event.data.transaction {
+            entry["state"] = json!(transaction.state);
+        }
+        events.push(entry);
     }
     Ok(json!({"events": events}))
 }

@@ -29,7 +29,52 @@ pub struct NewTransaction {
     pub details: Details,
 }
 
-/// A capture, void, refund or reversal.
+/// A [`NewTransaction`] whose postings have currency codes, and may have account numbers.
+#[derive(Clone, Debug)]
+pub struct NamedTransaction {
+    /// Its id, and the fields that every leg gets.
+    pub head: TransactionHead,
+    /// Debits must equal credits in every currency.
+    pub postings: Vec<NamedPosting>,
+    /// See [`NewTransaction::hold_timeout_s`].
+    pub hold_timeout_s: Option<u32>,
+    /// Its reference, metadata and idempotency key.
+    pub details: Details,
+}
+
+/// One debit or credit of a [`NamedTransaction`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedPosting {
+    /// The account.
+    pub account: AccountKey,
+    /// The code of the ledger's currency, such as `EUR`.
+    pub currency: String,
+    /// Whether it debits or credits the account.
+    pub side: Side,
+    /// In minor units.
+    pub amount: Amount,
+}
+
+/// How a request identifies an account.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AccountKey {
+    /// By its id.
+    Id(AccountId),
+    /// By its IBAN or other number.
+    Number(String),
+}
+
+impl AccountKey {
+    fn with_amount(&self, amount: Amount) -> Value {
+        match self {
+            Self::Id(id) => json!({ "account_id": id.to_string(), "amount": amount.to_string() }),
+            Self::Number(number) => json!({ "account_number": number, "amount": amount.to_string() }),
+        }
+    }
+}
+
+/// A capture, void, adjustment, refund or reversal.
 #[derive(Clone, Debug)]
 pub struct FollowUp {
     /// Its own id. A repeat with the same id books nothing more. With an idempotency key, 0 lets the node derive it.
@@ -53,18 +98,23 @@ pub struct LegAmount {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Portion {
+    /// All that remains.
+    All,
     /// One amount for the whole transaction.
     Total(Amount),
     /// An amount for each account that the transaction credits.
-    Accounts(Vec<(AccountId, Amount)>),
+    Accounts(Vec<(AccountKey, Amount)>),
+    /// An amount for each leg.
+    Legs(Vec<LegAmount>),
 }
 
 impl Portion {
     pub(super) fn to_json(&self) -> Value {
-        let item = |(account, amount): &(AccountId, Amount)| json!({ "account_id": account.to_string(), "amount": amount.to_string() });
         match self {
+            Self::All => json!({}),
             Self::Total(amount) => json!({ "amount": amount.to_string() }),
-            Self::Accounts(listed) => json!({ "accounts": Vec::from_iter(listed.iter().map(item)) }),
+            Self::Accounts(listed) => json!({ "accounts": accounts_json(listed) }),
+            Self::Legs(listed) => amounts_json(Some(listed)),
         }
     }
 }
@@ -91,33 +141,61 @@ impl FollowUp {
 
 impl NewTransaction {
     pub(super) fn to_json(&self) -> Value {
-        let postings: Vec<Value> = self.postings.iter().map(posting_json).collect();
-        json!({
-            "id": unless_zero(self.head.id),
-            "code": self.head.code.0,
-            "postings": postings,
-            "pending": self.hold_timeout_s.map(|_| true),
-            "timeout": self.hold_timeout_s,
-            "user_data_128": self.head.user_data_128.to_string(),
-            "user_data_64": self.head.user_data_64.to_string(),
-            "user_data_32": self.head.user_data_32,
-            "reference": self.details.reference,
-            "metadata": self.details.metadata,
-        })
+        let postings = self.postings.iter().map(|posting| {
+            let mut fields = posting_json(&AccountKey::Id(posting.account), posting.side, posting.amount);
+            fields["ledger"] = json!(posting.ledger.0);
+            fields
+        });
+        transaction_json(&self.head, postings.collect(), self.hold_timeout_s, &self.details)
     }
 }
 
-fn posting_json(posting: &Posting) -> Value {
-    let side = match posting.side {
+impl NamedTransaction {
+    pub(super) fn to_json(&self) -> Value {
+        let postings = self.postings.iter().map(|posting| {
+            let mut fields = posting_json(&posting.account, posting.side, posting.amount);
+            fields["currency"] = json!(posting.currency);
+            fields
+        });
+        transaction_json(&self.head, postings.collect(), self.hold_timeout_s, &self.details)
+    }
+}
+
+fn transaction_json(
+    head: &TransactionHead,
+    postings: Vec<Value>,
+    hold_timeout_s: Option<u32>,
+    details: &Details,
+) -> Value {
+    let mut fields = json!({
+        "id": unless_zero(head.id),
+        "code": head.code.0,
+        "pending": hold_timeout_s.map(|_| true),
+        "timeout": hold_timeout_s,
+        "user_data_128": head.user_data_128.to_string(),
+        "user_data_64": head.user_data_64.to_string(),
+        "user_data_32": head.user_data_32,
+        "reference": details.reference,
+        "metadata": details.metadata,
+    });
+    fields["postings"] = Value::Array(postings);
+    fields
+}
+
+fn posting_json(account: &AccountKey, side: Side, amount: Amount) -> Value {
+    let mut fields = account.with_amount(amount);
+    fields["side"] = json!(match side {
         Side::Debit => "debit",
         Side::Credit => "credit",
-    };
-    json!({
-        "account_id": posting.account.to_string(),
-        "ledger": posting.ledger.0,
-        "side": side,
-        "amount": posting.amount.to_string(),
-    })
+    });
+    fields
+}
+
+pub(super) fn accounts_json(amounts: &[(AccountKey, Amount)]) -> Value {
+    amounts
+        .iter()
+        .map(|(account, amount)| account.with_amount(*amount))
+        .collect()
 }
 
 pub(super) fn amounts_json(amounts: Option<&[LegAmount]>) -> Value {

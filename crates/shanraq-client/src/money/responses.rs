@@ -1,7 +1,7 @@
 //! The results of the money calls. Names of states are text, because later versions may add some.
 
 use crate::RequestError;
-use ledger::{AccountId, Amount, CreateTransferResult, TimestampNs, TransferId};
+use ledger::{AccountId, Amount, CreateTransferResult, LedgerId, TimestampNs, TransferId};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[non_exhaustive]
 pub struct Booking {
-    /// The id of the transfer, or of the transaction that captures, voids or refunds another.
+    /// The id of the transfer, or of the transaction that captures, voids, adjusts or refunds another.
     #[serde(deserialize_with = "decimal")]
     pub id: u128,
     /// `booked`, `held`, `released` or `scheduled`.
@@ -39,6 +39,56 @@ pub struct CommittedTransaction {
     pub leg_ids: Vec<TransferId>,
     /// For a repeat of a held transaction: `open` if all of it is still held.
     pub hold_state: Option<String>,
+}
+
+/// What has become of a transaction.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct TransactionStatus {
+    /// The transaction's id.
+    #[serde(deserialize_with = "decimal")]
+    pub id: u128,
+    /// Such as `held` or `partly_refunded`, if the node reports one.
+    pub state: Option<String>,
+    /// One entry for each ledger.
+    #[serde(default)]
+    pub totals: Vec<TransactionTotals>,
+    /// Its other fields in the API, such as `code`, `postings` and `metadata`.
+    #[serde(flatten)]
+    pub other: Map<String, Value>,
+}
+
+/// The sums of a transaction's legs in one ledger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct TransactionTotals {
+    /// The ledger.
+    #[serde(deserialize_with = "ledger_id")]
+    pub ledger: LedgerId,
+    /// What is still reserved.
+    #[serde(deserialize_with = "decimal")]
+    pub held: Amount,
+    /// What was posted, at once or by a capture.
+    #[serde(deserialize_with = "decimal")]
+    pub captured: Amount,
+    /// How much of that was refunded.
+    #[serde(deserialize_with = "decimal")]
+    pub refunded: Amount,
+    /// How much of that can still be refunded.
+    #[serde(deserialize_with = "decimal")]
+    pub refundable: Amount,
+}
+
+/// An account's overdraft. Both fields are `None` if it has none.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Overdraft {
+    /// How far its debits and holds may exceed its posted credits.
+    #[serde(rename = "overdraft_limit", default, deserialize_with = "decimal")]
+    pub limit: Option<Amount>,
+    /// What it can still pay, as decimal text in minor units. It is negative if the limit was lowered below the debt.
+    #[serde(rename = "available_with_overdraft")]
+    pub available: Option<String>,
 }
 
 /// What the ledger would answer now.
@@ -107,6 +157,9 @@ pub struct StoredTransfer {
     /// The transfer that it refunds.
     #[serde(default, deserialize_with = "decimal")]
     pub refund_of: Option<TransferId>,
+    /// For a hold that continues another after a capture that kept the rest, or an adjustment: the first hold.
+    #[serde(default, deserialize_with = "decimal")]
+    pub renewal_of: Option<TransferId>,
     /// The transaction of which it is a leg.
     #[serde(default, deserialize_with = "decimal")]
     pub transaction_id: Option<u128>,
@@ -120,6 +173,13 @@ pub struct StoredTransfer {
 #[derive(Deserialize)]
 pub(super) struct StoredTransaction {
     pub transfers: Vec<StoredTransfer>,
+}
+
+/// Its required field tells the node's response from other JSON, such as that of a proxy.
+#[derive(Deserialize)]
+pub(super) struct AccountOverdraft {
+    #[serde(rename = "overdraft_limit")]
+    _limit: String,
 }
 
 #[derive(Deserialize)]
@@ -197,6 +257,10 @@ impl<T: Decimal> Decimal for Option<T> {
     fn parse(text: &str) -> Option<Self> {
         T::parse(text).map(Some)
     }
+}
+
+fn ledger_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<LedgerId, D::Error> {
+    u32::deserialize(deserializer).map(LedgerId)
 }
 
 fn decimal<'de, D: Deserializer<'de>, T: Decimal>(deserializer: D) -> Result<T, D::Error> {

@@ -77,7 +77,9 @@ final class Call {
 
   /** Such a refusal leaves the id free, and its cause can pass before a delayed attempt arrives. */
   private static boolean isProvisional(String result) {
-    return result.equals("transfer_not_refundable") || result.startsWith("overflows_");
+    return result.equals("transfer_not_refundable")
+        || result.equals("exceeds_pending_transfer_amount")
+        || result.startsWith("overflows_");
   }
 
   private static ShanraqException outcome(Failure failure, boolean inDoubt, List<BigInteger> ids) {

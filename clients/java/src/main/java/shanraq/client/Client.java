@@ -12,9 +12,11 @@ import java.util.Objects;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import shanraq.client.Call.Kind;
+import shanraq.client.model.AccountOverdraft;
 import shanraq.client.model.AccountPage;
 import shanraq.client.model.AccountResult;
 import shanraq.client.model.AccountResults;
+import shanraq.client.model.AdjustHold;
 import shanraq.client.model.Balance;
 import shanraq.client.model.Booking;
 import shanraq.client.model.CancelResult;
@@ -36,6 +38,7 @@ import shanraq.client.model.QueryTransfers;
 import shanraq.client.model.RefundTransaction;
 import shanraq.client.model.ReplayWebhook;
 import shanraq.client.model.RotateWebhookSecret;
+import shanraq.client.model.SetOverdraft;
 import shanraq.client.model.StoredAccount;
 import shanraq.client.model.StoredTransaction;
 import shanraq.client.model.StoredTransfer;
@@ -98,9 +101,7 @@ public final class Client {
    * Returns a client for one write, which the key identifies permanently. It shares this client's
    * connections.
    *
-   * <p>That client makes no ids for the write. The node derives those of accounts, transfers and
-   * transactions from the key. Refunds, reversals, and the capture or void of a transaction need an
-   * id.
+   * <p>That client makes no ids for the write. The node derives the missing ones from the key.
    */
   public Client withIdempotencyKey(String key) {
     if (!key.matches("[!-~]([ -~]{0,253}[!-~])?")) {
@@ -167,6 +168,18 @@ public final class Client {
     return results;
   }
 
+  /**
+   * Sets how far an account's debits and holds may exceed its posted credits. 0 removes the limit.
+   * A raise that needs approval throws {@link InvalidException}, or {@link WaitingException} after
+   * {@link #withReview}.
+   */
+  public AccountOverdraft setOverdraft(BigInteger accountId, BigInteger limit) {
+    var path = "/v1/accounts/" + checked(accountId) + "/overdraft";
+    var body = new SetOverdraft().limit(limit);
+    var request = Request.put(path, body, AccountOverdraft.class, it -> it.accountId() != null);
+    return call(Kind.IDEMPOTENT, List.of(), request, deadline());
+  }
+
   /** Books a transfer once, or throws {@link RefusedException}. Concurrent calls are batched. */
   public TransferResult transfer(NewTransfer transfer) {
     return submit(transfer, null);
@@ -185,6 +198,24 @@ public final class Client {
   /** Releases the hold {@code pendingId}. */
   public TransferResult voidHold(NewTransfer release) {
     return submit(release, "void_pending_transfer");
+  }
+
+  /**
+   * {@link #captureTransaction} for one hold. Unlike {@link #capture}, it also works after an
+   * earlier capture or an adjustment.
+   */
+  public Booking captureTransfer(BigInteger holdId, CaptureTransaction capture) {
+    return followUp("/v1/transfers/%s/capture", holdId, capture);
+  }
+
+  /** Releases what remains of a hold, also after a capture or an adjustment. */
+  public Booking voidTransfer(BigInteger holdId, VoidTransaction release) {
+    return followUp("/v1/transfers/%s/void", holdId, release);
+  }
+
+  /** Increases or extends a hold. */
+  public Booking adjustTransfer(BigInteger holdId, AdjustHold adjustment) {
+    return followUp("/v1/transfers/%s/adjust", holdId, adjustment);
   }
 
   /** Submits up to 8,190 transfers. Returns one result each; check them with {@link #isDone}. */
@@ -251,7 +282,10 @@ public final class Client {
     return followUp("/v1/transfers/%s/reversal", transferId, reversal);
   }
 
-  /** Posts a held transaction in full, or else one amount, or one for each account or leg. */
+  /**
+   * Posts a held transaction in full, or else one amount, or one for each account or leg. With
+   * {@code isFinal(false)}, the rest stays held.
+   */
   public Booking captureTransaction(BigInteger transactionId, CaptureTransaction capture) {
     return followUp("/v1/transactions/%s/capture", transactionId, capture);
   }
@@ -259,6 +293,11 @@ public final class Client {
   /** Releases a held transaction. */
   public Booking voidTransaction(BigInteger transactionId, VoidTransaction release) {
     return followUp("/v1/transactions/%s/void", transactionId, release);
+  }
+
+  /** Increases or extends a held transaction. */
+  public Booking adjustTransaction(BigInteger transactionId, AdjustHold adjustment) {
+    return followUp("/v1/transactions/%s/adjust", transactionId, adjustment);
   }
 
   /** Atomically refunds one amount, or the listed accounts or legs, or else all that remains. */
@@ -296,7 +335,7 @@ public final class Client {
     return read(Request.post(path, transaction, Preview.class, it -> it.accepted() != null));
   }
 
-  /** Returns a transaction with its legs. */
+  /** Returns a transaction with its state, totals and legs. */
   public StoredTransaction getTransaction(BigInteger id) {
     var path = "/v1/transactions/" + checked(id);
     return read(Request.get(path, StoredTransaction.class, it -> it.transfers() != null));
@@ -371,7 +410,7 @@ public final class Client {
   }
 
   /**
-   * Follows the events of the given types, or of all types.
+   * Follows the events of the given types, or of all but {@code transaction.updated}.
    *
    * @param cursor the cursor of the last event that was handled, null for the beginning, or {@code
    *     "now"} for the time of this call, which then waits for that position
@@ -381,7 +420,7 @@ public final class Client {
         transport, cursor == null ? Map.of() : Map.of("cursor", cursor), List.of(types));
   }
 
-  /** Follows the events of the given types, or of all types, from a point in time. */
+  /** Like {@link #events}, but starts at a point in time. */
   public EventStream eventsSince(Instant time, String... types) {
     return new EventStream(transport, Map.of("since", time.toString()), List.of(types));
   }

@@ -33,6 +33,11 @@ record Request<T>(
         "POST", path, Json.bytes(body), null, false, Duration.ZERO, type, isComplete);
   }
 
+  static <T> Request<T> put(String path, Object body, Class<T> type, Predicate<T> isComplete) {
+    return new Request<>(
+        "PUT", path, Json.bytes(body), null, false, Duration.ZERO, type, isComplete);
+  }
+
   Request<T> withOptions(String key, boolean review) {
     return new Request<>(method, path, body, key, review, longPoll, type, isComplete);
   }

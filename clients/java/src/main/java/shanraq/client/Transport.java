@@ -113,7 +113,9 @@ final class Transport {
     builder.header("Request-Timeout", timeoutMs - Math.min(timeoutMs / 10, 100) + "ms");
     // A proposal for a shared batch could later book transfers that were reported as not done.
     if (!request.path().startsWith("/v1/webhooks")) {
-      builder.header("Shanraq-Propose", "false");
+      // A review by itself covers only payments.
+      boolean proposes = request.review() && request.path().endsWith("/overdraft");
+      builder.header("Shanraq-Propose", String.valueOf(proposes));
     }
     if (request.review()) {
       builder.header("Shanraq-Review", "true");

@@ -6,7 +6,7 @@ from cases_operations import expect_totals, postings
 from cases_payments import Order, after_a_lost_response
 from faults import DROP, RESET, problem, scripted
 from nodes import Json, require
-from scenario import LEDGER, PATIENT, SHARDED, WITH_WEBHOOKS, Scenario, case, expect, new_id
+from scenario import CROWDED, LEDGER, SHARDED, WITH_WEBHOOKS, Scenario, case, expect, new_id
 
 
 def apply_once(s: Scenario, op: str, **fields: object) -> None:
@@ -133,7 +133,7 @@ def a_subscriber_gets_the_state_of_the_whole_order(s: Scenario) -> None:
     require([it.get("state") for it in events] == ["held", "booked"], f"the events are {events}")
 
 
-@case(PATIENT)
+@case(CROWDED)
 def five_thousand_concurrent_transactions_all_succeed(s: Scenario) -> None:
     # The proxy would be the bottleneck.
     s.use_new_driver(SHANRAQ_ADDRESS=s.node.address)

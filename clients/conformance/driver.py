@@ -13,7 +13,8 @@ from nodes import HANG_GUARD_S, CheckError, Json, clean_environment
 
 
 class Driver:
-    def __init__(self, program: Path, environment: dict[str, str]) -> None:
+    def __init__(self, program: Path, environment: dict[str, str], hang_guard_s: int = HANG_GUARD_S) -> None:
+        self._hang_guard_s = hang_guard_s
         self._errors = tempfile.TemporaryFile()  # noqa: SIM115 - `close` closes it.
         self._exchanges = ThreadPoolExecutor(1)
         # The program may be a script, so it gets a process group that `close` can end as a whole.
@@ -28,7 +29,9 @@ class Driver:
 
     def call(self, request: Json) -> Json:
         try:
-            response: Json = json.loads(self._exchanges.submit(self._exchange, request).result(HANG_GUARD_S))
+            response: Json = json.loads(
+                self._exchanges.submit(self._exchange, request).result(self._hang_guard_s)
+            )
         except (OSError, ValueError) as error:
             reason = "in time" if isinstance(error, TimeoutError) else "with a line of JSON"
             raise CheckError(

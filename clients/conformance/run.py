@@ -36,9 +36,12 @@ class Run:
                 self._report("skipped", case.__name__, skipped[case.__name__])
             else:
                 by_setup.setdefault(CASES[case], []).append(case)
+        heavy = {setup: by_setup.pop(setup) for setup in list(by_setup) if setup.is_heavy}
         # Most cases spend their time waiting, so the setups run side by side.
         with ThreadPoolExecutor(len(by_setup) or 1) as pool:
             list(pool.map(self._run_setup, by_setup, by_setup.values()))
+        for setup, its_cases in heavy.items():
+            self._run_setup(setup, its_cases)
         counts = Counter(self.verdicts)
         print(
             f"{self.library.name}: {counts['passed']} passed, {counts['FAILED']} failed, {counts['skipped']} skipped"

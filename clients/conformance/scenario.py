@@ -25,6 +25,12 @@ class Setup:
     node: type[Node]
     deadline_ms: int
     attempt_ms: int
+    # Such a setup runs after the others, whose timing it would disturb.
+    is_heavy: bool = False
+
+    @property
+    def hang_guard_s(self) -> int:
+        return self.deadline_ms // 1000 + HANG_GUARD_S if self.is_heavy else HANG_GUARD_S
 
 
 # No attempt times out, so every outcome is certain.
@@ -38,6 +44,8 @@ SECURED = Setup(SecuredNode, deadline_ms=60_000, attempt_ms=40_000)
 SCREENING = Setup(ScreeningNode, deadline_ms=60_000, attempt_ms=40_000)
 SHARDED = Setup(ShardedNode, deadline_ms=60_000, attempt_ms=40_000)
 WITH_WEBHOOKS = Setup(WebhookNode, deadline_ms=60_000, attempt_ms=40_000)
+# Thousands of threads are slow on a busy machine.
+CROWDED = Setup(Node, deadline_ms=180_000, attempt_ms=40_000, is_heavy=True)
 
 Case = Callable[["Scenario"], None]
 CASES: dict[Case, Setup] = {}
@@ -96,7 +104,9 @@ class Bench:
                 "SHANRAQ_CA_FILE": str(node.ca_file),
                 "SHANRAQ_KEY_FILE": str(node.key_file),
             }
-        self.driver = cleanup.enter_context(closing(Driver(library.program, self.environment)))
+        self.driver = cleanup.enter_context(
+            closing(Driver(library.program, self.environment, setup.hang_guard_s))
+        )
 
 
 class Scenario:
@@ -144,7 +154,8 @@ class Scenario:
         """Continues with a new process in a changed environment. None removes a variable."""
         merged: dict[str, str | None] = {**self.bench.environment, **changes}
         environment = {name: value for name, value in merged.items() if value is not None}
-        self._driver = self.cleanup.enter_context(closing(Driver(self.bench.library.program, environment)))
+        driver = Driver(self.bench.library.program, environment, self.bench.setup.hang_guard_s)
+        self._driver = self.cleanup.enter_context(closing(driver))
 
     def call(self, op: str, **fields: object) -> Json:
         return self._driver.call({"op": op, **fields})

@@ -5,16 +5,18 @@ import os
 import sys
 import threading
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from itertools import islice
-from typing import Any
+from typing import Any, TypeVar
 
 from on_loop import OnLoop
 
 import shanraq
 from shanraq import CreateTransaction, NewAccount, NewTransfer, QueryTransfers
+from shanraq.models import TransactionResult
 
 Json = dict[str, Any]
+T = TypeVar("T")
 
 client_type: Any = OnLoop if "--asyncio" in sys.argv else shanraq.Client
 ledger: shanraq.Client = client_type(
@@ -23,7 +25,7 @@ ledger: shanraq.Client = client_type(
 )
 
 
-def outcome(call: Callable[[Json], Json], request: Json) -> Json:
+def outcome(call: Callable[[T], Json], request: T) -> Json:
     try:
         return {"outcome": "done", **call(request)}
     except ValueError:
@@ -53,19 +55,23 @@ def transfer(fields: Json) -> Json:
     return {"id": str(client.transfer(NewTransfer(**fields), idempotency_key=key).id)}
 
 
-def transaction(fields: Json) -> Json:
-    return {"id": str(book("transaction", fields))}
+def transactions(requests: list[Json]) -> list[Json]:
+    sales = [CreateTransaction(**it) for it in requests]
+    results = ledger.transactions(sales) if isinstance(ledger, OnLoop) else on_threads(sales)
+    return [outcome(lambda future: {"id": str(future.result().id)}, it) for it in results]
 
 
-def concurrently(call: Callable[[Json], Json], requests: list[Json]) -> Json:
-    start = threading.Barrier(len(requests))
+def on_threads(sales: list[CreateTransaction]) -> list[Future[TransactionResult]]:
+    # All threads exist before the first call. A barrier would make them all compete for the GIL at once.
+    gate = threading.Lock()
 
-    def run(request: Json) -> Json:
-        start.wait()
-        return outcome(call, request)
+    def run(sale: CreateTransaction) -> TransactionResult:
+        with gate:
+            pass
+        return ledger.transaction(sale)
 
-    with ThreadPoolExecutor(len(requests)) as pool:
-        return {"outcomes": list(pool.map(run, requests))}
+    with ThreadPoolExecutor(len(sales)) as pool, gate:
+        return [pool.submit(run, it) for it in sales]
 
 
 def by_account(amounts: list[Json]) -> dict[int | str, int]:
@@ -187,7 +193,7 @@ def respond(request: Json) -> Json:
             with ThreadPoolExecutor(max(1, len(request["transfers"]))) as pool:
                 return {"outcomes": list(pool.map(lambda it: outcome(transfer, it), request["transfers"]))}
         case "transactions":
-            return concurrently(transaction, request["transactions"])
+            return {"outcomes": transactions(request["transactions"])}
         case "new_ids":
             beside = number(request, "beside")
             if isinstance(ledger, OnLoop):

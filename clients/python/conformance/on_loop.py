@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Coroutine, Iterator
 from contextlib import nullcontext
 from typing import Any
 
-from shanraq import AsyncClient, AsyncEventStream
+from shanraq import AsyncClient, AsyncEventStream, CreateTransaction
 
 
 class OnLoop:
@@ -31,6 +31,16 @@ class OnLoop:
             return [str(await self._client.new_id(beside=beside)) for _ in range(count)]
 
         return self._resolve(issue())
+
+    def transactions(self, sales: list[CreateTransaction]) -> Any:
+        """Runs all calls as concurrent tasks, and returns the finished tasks."""
+
+        async def run() -> Any:
+            tasks = [asyncio.create_task(self._client.transaction(it)) for it in sales]
+            await asyncio.wait(tasks)
+            return tasks
+
+        return self._resolve(run())
 
     def _resolve(self, value: Any) -> Any:
         if isinstance(value, Coroutine):

@@ -2,6 +2,9 @@
 //! [RATE] [SECONDS] [ACCOUNTS]`. A local journal grows by RATE transfers per second in blocks of 200, and a
 //! projector follows it into a private PostgreSQL. The program prints the CPU time of the projector thread
 //! and of all server processes.
+//!
+//! With `catch-up [TRANSFERS] [ACCOUNTS] [retention]`, it writes the journal first, at 100,000 transfers per second of ledger
+//! time. It then projects that journal row by row and by whole partitions of 40 seconds, and prints the cost of each.
 
 use harness::postgres::{Options, SUPERUSER, Servers};
 use journal::{Draft, Journal, LocalJournal, LocalOptions, Term, WriterId};
@@ -10,7 +13,8 @@ use ledger::{
     Outcome, TimestampNs, Transfer, TransferId,
 };
 use projection::{
-    BlockSource, ConnectOptions, Metrics, ProjectorOptions, ReaderSource, Secret, migrate, run,
+    BlockSource, ConnectOptions, Metrics, Projector, ProjectorOptions, ReaderSource, Secret, SeparateSource,
+    migrate, run,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,14 +23,25 @@ use storage::{DataKey, FileSystem, KeyId, KeyRing};
 
 const TRANSFERS_PER_BLOCK: u64 = 200;
 
+fn argument(at: usize, default: u64) -> u64 {
+    let word = std::env::args().nth(at);
+    word.map_or(default, |word| {
+        word.parse().expect("the argument is a whole number")
+    })
+}
+
 fn main() {
-    let argument = |at: usize, default: u64| {
-        let word = std::env::args().nth(at);
-        word.map_or(default, |word| {
-            word.parse().expect("the argument is a whole number")
-        })
-    };
-    let (rate, seconds, accounts) = (argument(1, 20_000), argument(2, 30), argument(3, 10_000));
+    match std::env::args().nth(1).as_deref() {
+        Some("catch-up") => catch_up(
+            argument(2, 8_000_000),
+            argument(3, 1_000_000),
+            std::env::args().nth(4).is_some(),
+        ),
+        _ => follow(argument(1, 20_000), argument(2, 30), argument(3, 10_000)),
+    }
+}
+
+fn start_server(partition_s: Option<u64>) -> (Servers, ConnectOptions) {
     let servers = Servers::start(&Options {
         standbys: 0,
         wal_segment_mib: 16,
@@ -46,9 +61,81 @@ fn main() {
         password: Some(password),
         ..ConnectOptions::new("127.0.0.1", servers.primary.port, SUPERUSER)
     };
-    let _ = migrate(&target, None).expect("the migration succeeds");
+    let _ =
+        migrate(&target, partition_s.and_then(std::num::NonZeroU64::new)).expect("the migration succeeds");
+    (servers, target)
+}
+
+fn catch_up(transfers: u64, accounts: u64, has_retention: bool) {
+    const PARTITION_S: u64 = 40;
+    const NS_PER_TRANSFER: u64 = 10_000;
     let directory = tempfile::tempdir().expect("a temporary directory is created");
-    let mut writer = LoadGenerator::new(directory.path(), accounts);
+    for is_separate in [false, true] {
+        let (servers, target) = start_server(Some(PARTITION_S));
+        let path = directory.path().join(is_separate.to_string());
+        // A past time at which a partition begins.
+        let start_ns = 1_600_000_000_000_000_000;
+        let mut writer = LoadGenerator::new(&path, accounts, Some(start_ns));
+        let blocks = ReaderSource(writer.journal.reader());
+        let source: Box<dyn BlockSource> = if is_separate {
+            Box::new(SeparateSource(blocks))
+        } else {
+            Box::new(blocks)
+        };
+        let mut projector = Projector::open(source, &target, Arc::default()).expect("the projector opens");
+        let rows_max = ProjectorOptions::default().step_rows_max;
+        while projector.step(rows_max).expect("the step succeeds").blocks > 0 {}
+        while writer.next_id <= transfers {
+            writer.fixed_time = Some(start_ns + writer.next_id * NS_PER_TRANSFER);
+            writer.append_transfers(4_000);
+        }
+        let counters = || {
+            let _ = servers.primary.sql("checkpoint");
+            let wal: u64 = servers
+                .primary
+                .sql("select pg_current_wal_lsn() - '0/0'")
+                .parse()
+                .expect("a position is a number");
+            [
+                server_cpu_time_ms(&servers) * 1_000,
+                cpu_time_ms("/proc/self/stat") * 1_000,
+                wal,
+            ]
+        };
+        let (before, started) = (counters(), Instant::now());
+        let has_expired_sql = "select min(timestamp_ns) < ledger.retention_cutoff(0) from ledger.transfers";
+        loop {
+            let rows_before = projector.position().transfers;
+            let step = projector.step(rows_max).expect("the step succeeds");
+            if has_retention {
+                let rows = (step.position.transfers - rows_before) as usize + 10_000;
+                projector.prune(Duration::ZERO, rows).expect("pruning succeeds");
+            }
+            if step.blocks == 0 {
+                if !has_retention || servers.primary.sql(has_expired_sql) != "t" {
+                    break;
+                }
+                std::thread::sleep(Duration::from_millis(if is_separate { 500 } else { 0 }));
+            }
+        }
+        let (rate, after) = (transfers as f64 / started.elapsed().as_secs_f64(), counters());
+        let [server_us, projector_us, wal_bytes] =
+            [0, 1, 2].map(|it| (after[it] - before[it]) as f64 / transfers as f64);
+        println!(
+            "{}: {rate:.0} transfers/s; each took {server_us:.1} µs in the server and {projector_us:.1} µs in the projection, and {wal_bytes:.0} bytes of WAL",
+            if is_separate {
+                "whole partitions"
+            } else {
+                "row by row"
+            }
+        );
+    }
+}
+
+fn follow(rate: u64, seconds: u64, accounts: u64) {
+    let (servers, target) = start_server(None);
+    let directory = tempfile::tempdir().expect("a temporary directory is created");
+    let mut writer = LoadGenerator::new(directory.path(), accounts, None);
     let journal_reader = writer.journal.reader();
     let should_stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -105,10 +192,12 @@ struct LoadGenerator {
     draft: Draft,
     accounts: u64,
     next_id: u64,
+    /// The ledger's time in nanoseconds, if it does not follow the clock.
+    fixed_time: Option<u64>,
 }
 
 impl LoadGenerator {
-    fn new(directory: &std::path::Path, accounts: u64) -> Self {
+    fn new(directory: &std::path::Path, accounts: u64, fixed_time: Option<u64>) -> Self {
         let keys = KeyRing::new(DataKey::new(KeyId(1), [42; 32]));
         let storage = Arc::new(FileSystem);
         let (journal, _) =
@@ -120,6 +209,7 @@ impl LoadGenerator {
             draft: Draft::new(),
             accounts,
             next_id: 1,
+            fixed_time,
         };
         for first_id in (1..=accounts).step_by(1_000) {
             let account = |id: u64| Account {
@@ -143,7 +233,10 @@ impl LoadGenerator {
             body,
         };
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-        let now = TimestampNs(now.expect("the clock is after 1970").as_nanos() as u64);
+        let now = TimestampNs(
+            self.fixed_time
+                .unwrap_or(now.expect("the clock is after 1970").as_nanos() as u64),
+        );
         self.ledger
             .apply(&NoArchive, now, &command, &mut self.outcome)
             .expect("the archive is never consulted");
@@ -166,12 +259,16 @@ impl LoadGenerator {
         for number in 0..blocks {
             let due = Duration::from_secs_f64(number as f64 * TRANSFERS_PER_BLOCK as f64 / rate as f64);
             std::thread::sleep(due.saturating_sub(started.elapsed()));
-            let events = (0..TRANSFERS_PER_BLOCK).map(|_| self.next_transfer()).collect();
-            self.append_block(CommandBody::CreateTransfers(Events {
-                events,
-                metadata: Vec::new(),
-            }));
+            self.append_transfers(TRANSFERS_PER_BLOCK);
         }
+    }
+
+    fn append_transfers(&mut self, count: u64) {
+        let events = (0..count).map(|_| self.next_transfer()).collect();
+        self.append_block(CommandBody::CreateTransfers(Events {
+            events,
+            metadata: Vec::new(),
+        }));
     }
 
     fn next_transfer(&mut self) -> Transfer {
@@ -194,20 +291,31 @@ impl LoadGenerator {
 
 /// User and system time of a `stat` file, in ms; the kernel counts in hundredths of a second.
 fn cpu_time_ms(path: &str) -> u64 {
-    let text = std::fs::read_to_string(path).unwrap_or_default();
-    let fields: Vec<&str> = text.rsplit(')').next().unwrap_or("").split_whitespace().collect();
-    let ticks = |at: usize| fields.get(at).and_then(|it| it.parse::<u64>().ok()).unwrap_or(0);
-    (ticks(11) + ticks(12)) * 10
+    (stat_field(path, 11) + stat_field(path, 12)) * 10
 }
 
-/// The CPU time of the server's running processes. Few exit during a measurement.
+/// A number after the command's name, counted from 0.
+fn stat_field(path: &str, at: usize) -> u64 {
+    let text = std::fs::read_to_string(path).unwrap_or_default();
+    let field = text
+        .rsplit(')')
+        .next()
+        .and_then(|it| it.split_whitespace().nth(at));
+    field.and_then(|it| it.parse().ok()).unwrap_or(0)
+}
+
+/// The CPU time of the server's processes, including those that have exited, such as parallel workers.
 fn server_cpu_time_ms(servers: &Servers) -> u64 {
     let pids = servers
         .primary
         .sql("select pid from pg_stat_activity where pid <> pg_backend_pid()");
-    pids.lines()
-        .map(|pid| cpu_time_ms(&format!("/proc/{pid}/stat")))
-        .sum()
+    let running = Vec::from_iter(pids.lines().map(|pid| format!("/proc/{pid}/stat")));
+    let parent = running.iter().map(|it| stat_field(it, 1)).max().unwrap_or(0);
+    let exited_ticks: u64 = [13, 14]
+        .map(|at| stat_field(&format!("/proc/{parent}/stat"), at))
+        .iter()
+        .sum();
+    running.iter().map(|it| cpu_time_ms(it)).sum::<u64>() + exited_ticks * 10
 }
 
 /// The CPU time of this process's threads, except the main one, which writes the journal.

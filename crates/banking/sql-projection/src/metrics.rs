@@ -24,6 +24,7 @@ pub struct Metrics {
     /// When the tables were last known to be caught up, in ns since the Unix epoch; initially the creation
     /// time.
     caught_up_at_ns: AtomicU64,
+    planned_lag_s: AtomicU64,
     /// Whether the last poll found the tables caught up, or found another projector active.
     is_caught_up: AtomicBool,
     /// Whether this is the active projector.
@@ -47,6 +48,7 @@ impl Default for Metrics {
             checks: AtomicU64::default(),
             differs_from_ledger: AtomicBool::default(),
             caught_up_at_ns: AtomicU64::new(now_ns()),
+            planned_lag_s: AtomicU64::default(),
             is_caught_up: AtomicBool::default(),
             is_active: AtomicBool::default(),
             watchdog_deadline: Mutex::default(),
@@ -73,6 +75,13 @@ impl Metrics {
         }
     }
 
+    /// Tables that are loaded by whole partitions may never be caught up, but lack nothing from before their last event.
+    pub(crate) fn record_pace(&self, position: &Position, planned_lag: Duration) {
+        self.caught_up_at_ns
+            .fetch_max(position.timestamp.0.min(now_ns()), Relaxed);
+        self.planned_lag_s.store(planned_lag.as_secs(), Relaxed);
+    }
+
     /// Records that another projector is active. That one reports any lag.
     pub(crate) fn record_standby(&self) {
         self.set_caught_up(true);
@@ -97,6 +106,7 @@ impl Metrics {
 
     pub(crate) fn set_active(&self, is_active: bool) {
         self.is_active.store(is_active, Relaxed);
+        self.planned_lag_s.store(0, Relaxed);
     }
 
     pub(crate) fn set_watchdog(&self, timeout: Duration) {
@@ -173,6 +183,12 @@ impl Metrics {
             .value(self.lag_s());
         exposition
             .gauge(
+                "shanraq_projection_planned_lag_seconds",
+                "The lag that is normal while the projection waits for whole partitions; otherwise 0.",
+            )
+            .value(load(&self.planned_lag_s));
+        exposition
+            .gauge(
                 "shanraq_projection_last_event_timestamp_seconds",
                 "Time of the last event that is in the tables.",
             )
@@ -224,7 +240,7 @@ impl Metrics {
     }
 }
 
-fn now_ns() -> u64 {
+pub(crate) fn now_ns() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     now.map_or(0, |now| now.as_nanos() as u64)
 }
@@ -249,6 +265,7 @@ mod tests {
                 "shanraq_projection_journal_height gauge",
                 "shanraq_projection_lag_blocks gauge",
                 "shanraq_projection_lag_seconds gauge",
+                "shanraq_projection_planned_lag_seconds gauge",
                 "shanraq_projection_last_event_timestamp_seconds gauge",
                 "shanraq_projection_transfers gauge",
                 "shanraq_projection_accounts gauge",

@@ -5,6 +5,9 @@
 
 use crate::burst::{self, JournalSample};
 use crate::check::{CheckResult, Pass};
+use crate::metrics::now_ns;
+use crate::pace::PartitionPace;
+use crate::pruner::BackgroundPruner;
 use crate::replica::Replica;
 use crate::retention;
 use crate::rows::TableChanges;
@@ -12,7 +15,7 @@ use crate::target::{CandidateSession, TableWriter, position, reset};
 use crate::throttle::WalThrottle;
 use crate::{BlockSource, ConnectOptions, Metrics, Position, ProjectionError, ProjectorOptions};
 use journal::Block;
-use ledger::Height;
+use ledger::{Height, TimestampNs};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,6 +34,9 @@ pub struct Projector {
     is_lineage_checked: bool,
     throttle: WalThrottle,
     check_pass: Pass,
+    pace: PartitionPace,
+    /// Only on a separate server.
+    pruner: Option<BackgroundPruner>,
 }
 
 /// The result of one step.
@@ -63,19 +69,23 @@ impl Projector {
         target: &ConnectOptions,
         metrics: Arc<Metrics>,
     ) -> Result<Self, ProjectionError> {
-        Self::from_candidate(source, CandidateSession::open(target)?, metrics)
+        Self::from_candidate(source, CandidateSession::open(target)?, target, metrics)
     }
 
     fn from_candidate(
         mut source: Box<dyn BlockSource>,
         candidate: CandidateSession,
+        options: &ConnectOptions,
         metrics: Arc<Metrics>,
     ) -> Result<Self, ProjectionError> {
-        let target = TableWriter::open(candidate)?;
+        let is_separate = source.has_separate_tables();
+        let target = TableWriter::open(candidate, is_separate)?;
         let (position, replica) = target.load()?;
         metrics.record_position(&position);
         let throttle = WalThrottle::new(source.wal_status()?.is_some());
         Ok(Self {
+            pace: PartitionPace::new(target.partition_ns()),
+            pruner: is_separate.then(|| BackgroundPruner::new(options.clone())),
             source,
             target,
             replica,
@@ -95,85 +105,130 @@ impl Projector {
     }
 
     /// Applies the available final blocks, up to about `rows_max` rows, in one transaction. Pauses while the
-    /// journal's standbys lag, because the writer's commits queue behind this WAL.
+    /// journal's standbys lag, because the writer's commits queue behind this WAL. On a separate server, a step that creates
+    /// a partition continues to the end of it.
     ///
     /// # Errors
     /// [`ProjectionError::JournalMismatch`] if the tables were built from a different journal, or any other
     /// [`ProjectionError`].
     pub fn step(&mut self, rows_max: usize) -> Result<StepResult, ProjectionError> {
+        let result = self.interruptible_step(rows_max, &mut || true)?;
+        Ok(result.expect("nothing interrupts the step"))
+    }
+
+    /// Returns `None` if `may_continue` has stopped a long step. The projector must then be dropped, which rolls it back.
+    fn interruptible_step(
+        &mut self,
+        rows_max: usize,
+        may_continue: &mut dyn FnMut() -> bool,
+    ) -> Result<Option<StepResult>, ProjectionError> {
         let started = Instant::now();
-        let rows_max = rows_max.min(self.throttle.step_rows());
+        let rows_max = rows_max.min(self.throttle.step_rows()) as u64;
         let mut head = self.source.refresh()?;
         self.check_lineage(head)?;
         self.changes.clear();
         let accounts_before = self.replica.account_count();
-        let mut applied_blocks = 0;
         let next_height = Height(self.position.height.0 + 1);
-        if next_height <= head {
-            // Borrow the fields separately, so that the others can be modified during the scan.
-            let Self {
-                source,
-                replica,
-                changes,
-                position,
-                target,
-                ..
-            } = &mut *self;
-            for block in source.reader().scan(next_height) {
-                apply_block(
-                    replica,
-                    changes,
-                    position,
-                    accounts_before,
-                    target.partition_ns(),
-                    &block?,
-                )?;
-                applied_blocks += 1;
-                if changes.transfers.row_count() + changes.new_accounts.row_count() >= rows_max as u64 {
+        let newest = match next_height <= head {
+            true => Vec::new(),
+            false => self.source.newest_final_blocks(self.position.height)?,
+        };
+        head = newest
+            .last()
+            .map_or(head, |it| it.height)
+            .max(self.position.height);
+        // Borrow the fields separately, so that the others can be modified during the scan.
+        let Self {
+            source,
+            replica,
+            changes,
+            position,
+            target,
+            pace,
+            metrics,
+            ..
+        } = &mut *self;
+        let scanned = (next_height <= head && newest.is_empty()).then(|| source.reader().scan(next_height));
+        let (mut applied_blocks, mut last_time) = (0, position.timestamp);
+        for block in scanned.into_iter().flatten().chain(newest.into_iter().map(Ok)) {
+            let block = block?;
+            let time = block.last_event_timestamp();
+            if target.stages_partitions() && pace.partition_of(time) > pace.partition_of(last_time) {
+                let is_full =
+                    changes.transfer_count() >= rows_max || target.staged_count() >= STAGED_PARTITIONS_MAX;
+                // The pace can judge a span only once its last step is recorded.
+                let is_current = pace.partition_of(time) >= pace.partition_of(TimestampNs(now_ns()));
+                if applied_blocks > 0 && (is_full || is_current)
+                    || pace.should_wait(time, TimestampNs(now_ns()))
+                {
                     break;
                 }
             }
-        } else {
-            for block in self.source.newest_final_blocks(self.position.height)? {
-                let Self {
-                    replica,
-                    changes,
-                    position,
-                    target,
-                    ..
-                } = &mut *self;
-                apply_block(
-                    replica,
-                    changes,
-                    position,
-                    accounts_before,
-                    target.partition_ns(),
-                    &block,
-                )?;
-                applied_blocks += 1;
+            apply_block(
+                replica,
+                changes,
+                position,
+                accounts_before,
+                target.partition_ns(),
+                &block,
+            )?;
+            (applied_blocks, last_time) = (applied_blocks + 1, time);
+            let has_many_partitions =
+                target.stages_partitions() && changes.partitions.len() > STAGED_PARTITIONS_MAX;
+            if changes.transfers.row_count() < rows_max && !has_many_partitions {
+                continue;
             }
-            head = head.max(self.changes.height).max(self.position.height);
+            if !target.stages_partitions() {
+                break;
+            }
+            target.write_transfers(position, changes, &mut |rows| {
+                metrics.set_watchdog(STEP_TIMEOUT);
+                Ok(rows.min(BATCH_ROWS_MAX))
+            })?;
+            if !(1..=STAGED_PARTITIONS_MAX).contains(&target.staged_count())
+                || changes.transfer_count() >= STAGED_ROWS_MAX
+            {
+                break;
+            }
+            if !may_continue() {
+                return Ok(None);
+            }
         }
         if applied_blocks > 0 {
-            self.changes.finish(&self.replica, accounts_before);
-            let (source, throttle, metrics) = (&mut *self.source, &mut self.throttle, &*self.metrics);
-            let mut reserve_rows = |wanted_rows| wait_for_capacity(wanted_rows, source, throttle, metrics);
-            self.position =
-                self.target
-                    .commit(&self.position, &self.changes, &self.replica, &mut reserve_rows)?;
-            self.is_lineage_checked = true;
+            self.commit(accounts_before, started)?;
         }
         self.metrics
             .record_step(&self.position, head, applied_blocks, started.elapsed());
-        Ok(StepResult {
+        if self.target.stages_partitions() {
+            self.metrics.record_pace(&self.position, self.pace.planned_lag());
+        }
+        Ok(Some(StepResult {
             position: self.position,
             head,
             blocks: applied_blocks,
-        })
+        }))
+    }
+
+    fn commit(&mut self, accounts_before: u32, started: Instant) -> Result<(), ProjectionError> {
+        self.changes.finish(&self.replica, accounts_before);
+        let (source, throttle, metrics) = (&mut *self.source, &mut self.throttle, &*self.metrics);
+        let mut reserve_rows = |wanted_rows| wait_for_capacity(wanted_rows, source, throttle, metrics);
+        self.target
+            .write_transfers(&self.position, &mut self.changes, &mut reserve_rows)?;
+        let was_staged = self.target.staged_count() > 0;
+        metrics.set_watchdog(if was_staged { LOAD_TIMEOUT } else { STEP_TIMEOUT });
+        self.target.attach_staged()?;
+        self.position =
+            self.target
+                .commit(&self.position, &self.changes, &self.replica, &mut reserve_rows)?;
+        self.is_lineage_checked = true;
+        self.pace
+            .record_step(self.position.timestamp, started.elapsed(), was_staged);
+        Ok(())
     }
 
     /// Removes up to `rows_max` transfers that are more than `window` older than the last projected event. Their
-    /// rows disappear a partition at a time.
+    /// rows disappear a partition at a time. On a separate server, this only starts the work, and a later call completes it.
     ///
     /// # Errors
     /// [`ProjectionError`].
@@ -181,6 +236,9 @@ impl Projector {
         // Tables that were built from another journal must stay as they are.
         if !self.is_lineage_checked {
             return Ok(());
+        }
+        if let Some(pruner) = &mut self.pruner {
+            return pruner.advance(&self.target.session, window, rows_max);
         }
         let (source, throttle, metrics) = (&mut *self.source, &mut self.throttle, &*self.metrics);
         let mut reserve_rows = |wanted_rows| wait_for_capacity(wanted_rows, source, throttle, metrics);
@@ -221,7 +279,9 @@ impl Projector {
         self.metrics.set_watchdog(STEP_TIMEOUT + options.interval);
         let started = Instant::now();
         let rows_before = self.position.transfers;
-        let step = self.step(options.step_rows_max)?;
+        let Some(step) = self.interruptible_step(options.step_rows_max, &mut || wait(Duration::ZERO))? else {
+            return Ok(false);
+        };
         let is_behind = step.position.height < step.head;
         // Pruning and the check must gain on the new rows, or they would never finish.
         let new_rows = (step.position.transfers - rows_before) as usize;
@@ -229,14 +289,18 @@ impl Projector {
             self.prune(window, PRUNE_ROWS_PER_STEP + new_rows)?;
         }
         let postponement = if is_behind { CHECK_INTERVAL } else { Duration::ZERO };
-        if started >= *check_due_at + postponement {
+        let mut rows_to_check = CHECK_ROWS_PER_STEP + new_rows;
+        while rows_to_check > 0 && started >= *check_due_at + postponement {
+            let page_rows = rows_to_check.min(CHECK_PAGE_ROWS_MAX);
+            rows_to_check -= page_rows;
             self.metrics.set_watchdog(LOAD_TIMEOUT);
-            if self.check(CHECK_ROWS_PER_STEP + new_rows)?.is_some() {
+            if self.check(page_rows)?.is_some() {
                 *check_due_at = Instant::now() + CHECK_INTERVAL;
             }
         }
         on_step(&step);
-        match is_behind {
+        // A step that is behind and has applied nothing waits for a partition to end.
+        match is_behind && step.blocks > 0 {
             true => self.wait_out_burst(&step, started, wait),
             false => Ok(wait(options.interval.saturating_sub(started.elapsed()))),
         }
@@ -320,7 +384,7 @@ fn wait_for_capacity(
         std::thread::sleep(pause);
         pause = (2 * pause).min(THROTTLE_POLL_MAX);
     }
-    Ok(wanted_rows)
+    Ok(wanted_rows.min(BATCH_ROWS_MAX))
 }
 
 /// Applies a block after checking that it is the next one in the chain.
@@ -364,6 +428,12 @@ const FIRST_CHECK_DELAY: Duration = Duration::from_secs(60);
 /// The pause between two passes of the check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3_600);
 const CHECK_ROWS_PER_STEP: usize = 20_000;
+const CHECK_PAGE_ROWS_MAX: usize = 200_000;
+/// Bound the locks that a step holds, and the work that a failure repeats.
+const STAGED_PARTITIONS_MAX: usize = 16;
+const STAGED_ROWS_MAX: u64 = 50_000_000;
+/// Without throttling, a batch still has to end well before the watchdog's deadline.
+const BATCH_ROWS_MAX: usize = 131_072;
 /// Fewer than the check reads, so that pruning does not overtake a pass and restart it.
 const PRUNE_ROWS_PER_STEP: usize = CHECK_ROWS_PER_STEP / 2;
 /// The longest wait before another attempt.
@@ -378,7 +448,7 @@ const THROTTLE_POLL_MAX: Duration = Duration::from_millis(20);
 const THROTTLE_WAIT_MAX: Duration = Duration::from_secs(10);
 /// A batch or query that takes longer than this is assumed to be stuck on a frozen server.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
-/// Loading reads every account, however many there are.
+/// Loading reads every account, however many there are, and building a partition's indexes reads all of its rows.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Keeps the tables up to date with a journal until stopped, retrying after transient errors. `open_source`
@@ -402,7 +472,8 @@ pub fn run(
             Ok(None) => return Ok(()),
             Ok(Some(candidate)) => {
                 metrics.set_watchdog(LOAD_TIMEOUT);
-                open_source().and_then(|source| Projector::from_candidate(source, candidate, metrics.clone()))
+                open_source()
+                    .and_then(|source| Projector::from_candidate(source, candidate, target, metrics.clone()))
             }
             Err(error) => Err(error),
         };

@@ -35,30 +35,73 @@ pub(crate) fn prune(
     rows_max: usize,
     throttle: &mut BatchThrottle<'_>,
 ) -> Result<(), ProjectionError> {
-    if !is_installed(session)? {
-        return Err(ProjectionError::InvalidOption {
-            field: "retention_days",
-            reason: "the schema does not support it yet; run `shanraq node projection migrate`".to_owned(),
-        });
-    }
-    let query = |sql: &str| -> Result<bool, ProjectionError> {
-        session.run("remove expired transfers", async |client| {
-            client.query_one_scalar(sql, &[]).await
-        })
-    };
-    let keep_ns = i64::try_from(window.as_nanos()).unwrap_or(i64::MAX);
-    let is_due_sql = format!(
-        "select coalesce(min(timestamp_ns) < ledger.retention_cutoff({keep_ns}), false) from ledger.transfers"
-    );
     let mut remaining_rows = rows_max;
-    while remaining_rows > 0 && query(&is_due_sql)? {
+    require_installed(session)?;
+    while remaining_rows > 0 && has_expired_rows(session, window, "0")? {
         let rows = throttle(remaining_rows)?.clamp(1, remaining_rows);
-        if !query(&format!("select ledger.prune({keep_ns}, {rows})"))? {
+        if !carry_page(session, window, rows)? {
             break;
         }
         remaining_rows -= rows;
     }
     Ok(())
+}
+
+/// Drops the partitions whose rows are all in the opening balances, unless a query is using the table.
+pub(crate) fn drop_carried(session: &BlockingSession, window: Duration) -> Result<(), ProjectionError> {
+    require_installed(session)?;
+    while has_expired_rows(session, window, "0")? && carry_page(session, window, 0)? {}
+    Ok(())
+}
+
+pub(crate) fn has_rows_to_carry(
+    session: &BlockingSession,
+    window: Duration,
+) -> Result<bool, ProjectionError> {
+    has_expired_rows(session, window, "(select before_ns from ledger.retention)")
+}
+
+/// Calls `ledger.prune`, and returns whether to go on.
+pub(crate) fn carry_page(
+    session: &BlockingSession,
+    window: Duration,
+    rows: usize,
+) -> Result<bool, ProjectionError> {
+    query(
+        session,
+        &format!("select ledger.prune({}, {rows})", keep_ns(window)),
+    )
+}
+
+fn has_expired_rows(
+    session: &BlockingSession,
+    window: Duration,
+    from_sql: &str,
+) -> Result<bool, ProjectionError> {
+    let sql = format!(
+        "select coalesce(min(timestamp_ns) < ledger.retention_cutoff({}), false) from ledger.transfers where timestamp_ns >= {from_sql}",
+        keep_ns(window)
+    );
+    query(session, &sql)
+}
+
+fn keep_ns(window: Duration) -> i64 {
+    i64::try_from(window.as_nanos()).unwrap_or(i64::MAX)
+}
+
+fn query(session: &BlockingSession, sql: &str) -> Result<bool, ProjectionError> {
+    session.run("remove expired transfers", async |client| {
+        client.query_one_scalar(sql, &[]).await
+    })
+}
+
+fn require_installed(session: &BlockingSession) -> Result<(), ProjectionError> {
+    is_installed(session)?
+        .then_some(())
+        .ok_or_else(|| ProjectionError::InvalidOption {
+            field: "retention_days",
+            reason: "the schema does not support it yet; run `shanraq node projection migrate`".to_owned(),
+        })
 }
 
 /// Returns the opening balances if they include a transfer after `after_ns`.

@@ -7,7 +7,8 @@ use journal::{Block, BlockHash};
 use ledger::{
     Account, Balances, Height, Outcome, Row, RowKind, TimestampNs, Transfer, TransferFlags, TransferId,
 };
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
+use std::ops::Range;
 
 /// The table changes for a range of blocks.
 #[derive(Debug, Default)]
@@ -17,14 +18,16 @@ pub(crate) struct TableChanges {
     pub(crate) shard: journal::ShardId,
     pub(crate) hash: BlockHash,
     pub(crate) timestamp: TimestampNs,
+    /// The rows that have not been written yet.
     pub(crate) transfers: CopyBuffer,
+    written_transfers: u64,
     pub(crate) new_accounts: CopyBuffer,
     pub(crate) new_pendings: CopyBuffer,
     pub(crate) updated_accounts: UpdatedAccounts,
     /// Pending transfers that are no longer open.
     pub(crate) closed_pendings: Vec<Uuid>,
-    /// Partitions of `transfers` that are written to, by number.
-    pub(crate) partitions: BTreeSet<u64>,
+    /// Divides `transfers` into runs of one partition, each with the partition's number.
+    pub(crate) partitions: Vec<(u64, Range<usize>)>,
     /// Whether a ledger was described.
     pub(crate) has_new_descriptions: bool,
     opened_pendings: HashMap<TransferId, Transfer>,
@@ -53,7 +56,7 @@ impl TableChanges {
         ] {
             buffer.clear();
         }
-        self.height = Height(0);
+        (self.height, self.written_transfers) = (Height(0), 0);
         self.updated_accounts.clear();
         self.closed_pendings.clear();
         self.partitions.clear();
@@ -64,6 +67,18 @@ impl TableChanges {
         }
     }
 
+    /// The step's rows of `transfers`, written or not.
+    pub(crate) fn transfer_count(&self) -> u64 {
+        self.written_transfers + self.transfers.row_count()
+    }
+
+    /// Forgets the rows of `transfers`, once they are written.
+    pub(crate) fn forget_written(&mut self) {
+        self.written_transfers = self.transfer_count();
+        self.transfers.clear();
+        self.partitions.clear();
+    }
+
     /// Records the outcome of part of a block. `accounts_before` is the account count at the start of the
     /// step.
     pub(crate) fn record_outcome(&mut self, outcome: &Outcome, accounts_before: u32, partition_ns: u64) {
@@ -72,8 +87,15 @@ impl TableChanges {
             if row.kind == RowKind::Burnt {
                 continue;
             }
+            let (partition, index) = (
+                row.transfer.timestamp.0 / partition_ns,
+                self.transfers.row_count() as usize,
+            );
+            match self.partitions.last_mut() {
+                Some((last, rows)) if *last == partition => rows.end += 1,
+                _ => self.partitions.push((partition, index..index + 1)),
+            }
             put_transfer(&mut self.transfers, row);
-            self.partitions.insert(row.transfer.timestamp.0 / partition_ns);
             self.track_pending(row);
             for number in [row.debit.0, row.credit.0] {
                 if number < accounts_before {

@@ -55,8 +55,25 @@ pub fn migrate(options: &ConnectOptions, partition_s: Option<NonZeroU64>) -> Res
         session.execute_batch(action, include_str!("schema/retention.sql"))?;
     }
     session.execute_batch(action, include_str!("schema/accounting_date.sql"))?;
+    session.execute_batch(action, include_str!("schema/staging.sql"))?;
     session.execute_batch(action, "commit")?;
     Ok(current_version)
+}
+
+/// Whether the schema is this binary's, with all parts that have no version.
+///
+/// # Errors
+/// `Connect`, `Database`.
+pub fn is_migrated(options: &ConnectOptions) -> Result<bool, ProjectionError> {
+    let session = BlockingSession::open(options, "shanraq projection migration")?;
+    Ok(read_schema_version(&session)? >= SCHEMA_VERSION && supports_staging(&session)?)
+}
+
+pub(crate) fn supports_staging(session: &BlockingSession) -> Result<bool, ProjectionError> {
+    session.run("look for the staging functions", async |client| {
+        let sql = "select to_regprocedure('ledger.attach_partition(bigint)') is not null";
+        client.query_one_scalar(sql, &[]).await
+    })
 }
 
 /// Rejects any schema version other than this binary's.

@@ -38,6 +38,11 @@ pub trait BlockSource: Send {
         Ok(None)
     }
 
+    /// Whether the tables are on a server that holds no journal, so that a step may be a long and heavy transaction.
+    fn has_separate_tables(&self) -> bool {
+        false
+    }
+
     /// Asks the primary to flush its WAL, and thus to send it to the standbys, without waiting for its timer.
     fn flush_wal(&mut self) {}
 
@@ -75,6 +80,27 @@ impl BlockSource for ReaderSource {
 
     fn newest_final_blocks(&mut self, _: Height) -> Result<Vec<Block>, ProjectionError> {
         Ok(Vec::new())
+    }
+}
+
+/// A source that is known not to share a server with the tables.
+pub struct SeparateSource<S>(pub S);
+
+impl<S: BlockSource> BlockSource for SeparateSource<S> {
+    fn refresh(&mut self) -> Result<Height, ProjectionError> {
+        self.0.refresh()
+    }
+
+    fn reader(&self) -> &dyn BlockReader {
+        self.0.reader()
+    }
+
+    fn newest_final_blocks(&mut self, known_height: Height) -> Result<Vec<Block>, ProjectionError> {
+        self.0.newest_final_blocks(known_height)
+    }
+
+    fn has_separate_tables(&self) -> bool {
+        true
     }
 }
 
@@ -316,6 +342,10 @@ impl BlockSource for PostgresSource {
         if let Some(primary) = self.primary.as_mut().filter(|it| it.can_flush) {
             primary.can_flush = primary.session.execute_batch("flush the WAL", FLUSH_SQL).is_ok();
         }
+    }
+
+    fn has_separate_tables(&self) -> bool {
+        self.has_separate_tables
     }
 
     fn has_lost(&self, height: Height, hash: BlockHash) -> bool {

@@ -4,7 +4,7 @@
 use crate::check::CheckedRow;
 use crate::replica::{Replica, StoredState};
 use crate::rows::{ACCOUNT_COLUMNS, PENDING_COLUMNS, TRANSFER_COLUMNS, TableChanges};
-use crate::schema::check_version;
+use crate::schema::{check_version, supports_staging};
 use crate::session::BlockingSession;
 use crate::values::{CopyBuffer, Numeric, Uuid};
 use crate::{ConnectOptions, ProjectionError};
@@ -14,7 +14,7 @@ use ledger::{
     Account, AccountFlags, AccountId, Amount, Balances, Code, Height, LedgerDescription, LedgerId,
     TimestampNs, Transfer, TransferFlags, TransferId,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::pin::pin;
 use tokio_postgres::types::ToSql;
@@ -93,9 +93,15 @@ pub(crate) struct TableWriter {
     partition_ns: u64,
     /// The partitions known to exist, by number.
     partitions: BTreeSet<u64>,
+    /// Whether a step fills each new partition before it builds its indexes.
+    stages_partitions: bool,
+    /// The partitions that the current step has created but not attached, each with the statement that fills it.
+    staged: BTreeMap<u64, Statement>,
+    is_in_step: bool,
 }
 
 struct Statements {
+    lock_position: Statement,
     advance_position: Statement,
     ensure_partition: Statement,
     copy_transfers: Statement,
@@ -107,8 +113,17 @@ struct Statements {
 }
 
 impl TableWriter {
-    /// Prepares the statements.
-    pub(crate) fn open(CandidateSession(session): CandidateSession) -> Result<Self, ProjectionError> {
+    /// Prepares the statements. Only a separate server stages partitions, because building their indexes cannot be throttled.
+    pub(crate) fn open(
+        CandidateSession(session): CandidateSession,
+        is_separate: bool,
+    ) -> Result<Self, ProjectionError> {
+        let stages_partitions = is_separate && supports_staging(&session)?;
+        if is_separate && !stages_partitions {
+            tracing::warn!(
+                "the schema cannot load whole partitions yet; run `shanraq node projection migrate`"
+            );
+        }
         let (partition_s, statements) = session.run("prepare the steps", async |client| {
             // Always look accounts up by index: the number in a step says nothing about the table's size.
             client
@@ -126,7 +141,19 @@ impl TableWriter {
             statements,
             partition_ns: partition_s as u64 * 1_000_000_000,
             partitions: BTreeSet::new(),
+            stages_partitions,
+            staged: BTreeMap::new(),
+            is_in_step: false,
         })
+    }
+
+    pub(crate) fn stages_partitions(&self) -> bool {
+        self.stages_partitions
+    }
+
+    /// How many partitions the current step has staged.
+    pub(crate) fn staged_count(&self) -> usize {
+        self.staged.len()
     }
 
     /// Nanoseconds that a partition spans.
@@ -148,12 +175,96 @@ impl TableWriter {
         Ok((position, Replica::restore(&state)?))
     }
 
-    /// Applies the changes to the tables at position `from`, in one transaction. Before each batch,
-    /// `throttle` is asked how many rows it may write, and may block.
+    /// Writes the rows of `transfers` that the changes have collected so far. The first call begins the step's transaction, from
+    /// the position `from`. Before each batch, `throttle` is asked how many rows it may write, and may block.
     ///
     /// # Errors
-    /// [`ProjectionError::ConcurrentChange`] if the tables are at another position. After any other error the
-    /// transaction may still have committed, for example if the connection was lost, so reload the tables.
+    /// [`ProjectionError::ConcurrentChange`] if the tables are at another position.
+    pub(crate) fn write_transfers(
+        &mut self,
+        from: &Position,
+        changes: &mut TableChanges,
+        throttle: &mut BatchThrottle<'_>,
+    ) -> Result<(), ProjectionError> {
+        if !self.is_in_step {
+            self.begin(from)?;
+        }
+        for (partition, rows) in &changes.partitions {
+            if !self.partitions.contains(partition) {
+                self.create_partition(*partition)?;
+            }
+            let statement = self
+                .staged
+                .get(partition)
+                .unwrap_or(&self.statements.copy_transfers);
+            self.copy_range(statement, &changes.transfers, rows.clone(), throttle)?;
+        }
+        changes.forget_written();
+        Ok(())
+    }
+
+    fn begin(&mut self, from: &Position) -> Result<(), ProjectionError> {
+        self.is_in_step = self.session.run("update the tables", async |client| {
+            client.batch_execute("begin").await?;
+            let expected: [&(dyn ToSql + Sync); 2] = [&(from.height.0 as i64), &&from.hash.0[..]];
+            let is_there = client
+                .query_opt(&self.statements.lock_position, &expected)
+                .await?
+                .is_some();
+            if !is_there {
+                client.batch_execute("rollback").await?;
+            }
+            Ok(is_there)
+        })?;
+        self.is_in_step
+            .then_some(())
+            .ok_or(ProjectionError::ConcurrentChange { height: from.height })
+    }
+
+    fn start_of(&self, partition: u64) -> i64 {
+        (partition * self.partition_ns).max(1) as i64
+    }
+
+    fn create_partition(&mut self, partition: u64) -> Result<(), ProjectionError> {
+        let start_ns = self.start_of(partition);
+        let staged = self.session.run("create a partition", async |client| {
+            if !self.stages_partitions {
+                return client
+                    .query(&self.statements.ensure_partition, &[&start_ns])
+                    .await
+                    .map(|_| None);
+            }
+            match client
+                .query_one_scalar::<Option<String>, _>("select ledger.stage_partition($1)", &[&start_ns])
+                .await?
+            {
+                Some(table) => prepare_copy(client, &table, TRANSFER_COLUMNS).await.map(Some),
+                None => Ok(None),
+            }
+        })?;
+        self.staged.extend(staged.map(|statement| (partition, statement)));
+        self.partitions.insert(partition);
+        Ok(())
+    }
+
+    /// Builds the indexes of the staged partitions. Readers see them once the step commits.
+    pub(crate) fn attach_staged(&mut self) -> Result<(), ProjectionError> {
+        for partition in std::mem::take(&mut self.staged).into_keys() {
+            let start_ns = self.start_of(partition);
+            self.session
+                .run("build the indexes of a partition", async |client| {
+                    client
+                        .execute("select ledger.attach_partition($1)", &[&start_ns])
+                        .await
+                })?;
+        }
+        Ok(())
+    }
+
+    /// Writes the rest of the changes and the new position, and commits. The transfers must be written and attached.
+    ///
+    /// # Errors
+    /// The transaction may still have committed, for example if the connection was lost, so reload the tables.
     pub(crate) fn commit(
         &mut self,
         from: &Position,
@@ -166,30 +277,11 @@ impl TableWriter {
             height: changes.height,
             hash: changes.hash,
             timestamp: changes.timestamp,
-            transfers: from.transfers + changes.transfers.row_count(),
+            transfers: from.transfers + changes.transfer_count(),
             accounts: from.accounts + changes.new_accounts.row_count(),
         };
-        let missing_partitions: Vec<u64> = changes.partitions.difference(&self.partitions).copied().collect();
-        let (statements, partition_ns) = (&self.statements, self.partition_ns);
         let action = "update the tables";
-        let position_matched = self.session.run(action, async |client| {
-            client.batch_execute("begin").await?;
-            if statements.advance_position(client, from, &to).await? != 1 {
-                client.batch_execute("rollback").await?;
-                return Ok(false);
-            }
-            for number in &missing_partitions {
-                let partition_start_ns = (number * partition_ns).max(1) as i64;
-                client
-                    .query(&statements.ensure_partition, &[&partition_start_ns])
-                    .await?;
-            }
-            Ok(true)
-        })?;
-        if !position_matched {
-            return Err(ProjectionError::ConcurrentChange { height: from.height });
-        }
-        let updated_count = self.write_rows(changes, replica, throttle)?;
+        let updated_count = self.write_state(changes, replica, throttle)?;
         if updated_count != changes.updated_accounts.ids.len() as u64 {
             self.session.execute_batch(action, "rollback")?;
             return Err(ProjectionError::InconsistentTables(format!(
@@ -197,20 +289,22 @@ impl TableWriter {
                 changes.updated_accounts.ids.len()
             )));
         }
-        self.session.execute_batch(action, "commit")?;
-        self.partitions.extend(missing_partitions);
+        self.session.run(action, async |client| {
+            self.statements.advance_position(client, &to).await?;
+            client.batch_execute("commit").await
+        })?;
+        self.is_in_step = false;
         Ok(to)
     }
 
-    /// Writes all of a step's rows and returns how many of the changed accounts were found.
-    fn write_rows(
+    /// Writes the step's accounts, holds and ledgers, and returns how many of the changed accounts were found.
+    fn write_state(
         &self,
         changes: &TableChanges,
         replica: &Replica,
         throttle: &mut BatchThrottle<'_>,
     ) -> Result<u64, ProjectionError> {
         let statements = &self.statements;
-        self.copy_rows(&statements.copy_transfers, &changes.transfers, throttle)?;
         self.copy_rows(&statements.copy_accounts, &changes.new_accounts, throttle)?;
         self.copy_rows(&statements.copy_pendings, &changes.new_pendings, throttle)?;
         for_each_batch(changes.closed_pendings.len(), throttle, |range| {
@@ -247,8 +341,18 @@ impl TableWriter {
         rows: &CopyBuffer,
         throttle: &mut BatchThrottle<'_>,
     ) -> Result<u64, ProjectionError> {
-        for_each_batch(rows.row_count() as usize, throttle, |range| {
-            let Some(mut bytes) = rows.batch(range.start, range.len()) else {
+        self.copy_range(statement, rows, 0..rows.row_count() as usize, throttle)
+    }
+
+    fn copy_range(
+        &self,
+        statement: &Statement,
+        rows: &CopyBuffer,
+        selected: Range<usize>,
+        throttle: &mut BatchThrottle<'_>,
+    ) -> Result<u64, ProjectionError> {
+        for_each_batch(selected.len(), throttle, |range| {
+            let Some(mut bytes) = rows.batch(selected.start + range.start, range.len()) else {
                 return Ok(0);
             };
             self.session.run("copy rows", async |client| {
@@ -285,23 +389,30 @@ fn for_each_batch(
     Ok(sum)
 }
 
+async fn prepare_copy(client: &Client, table: &str, columns: &str) -> Result<Statement, Error> {
+    client
+        .prepare(&format!(
+            "copy ledger.{table} ({columns}) from stdin (format binary)"
+        ))
+        .await
+}
+
 impl Statements {
     async fn prepare(client: &Client) -> Result<Self, Error> {
-        let prepare_copy = async |table: &str, columns: &str| {
-            let sql = format!("copy ledger.{table} ({columns}) from stdin (format binary)");
-            client.prepare(&sql).await
-        };
         Ok(Self {
+            lock_position: client
+                .prepare("select 1 from ledger.position where height = $1 and hash = $2 for update")
+                .await?,
             advance_position: client
                 .prepare(
                     "update ledger.position set height = $1, hash = $2, timestamp_ns = $3, transfers = $4, \
-                     accounts = $5, shard = $8, projected_at = now() where height = $6 and hash = $7",
+                     accounts = $5, shard = $6, projected_at = statement_timestamp()",
                 )
                 .await?,
             ensure_partition: client.prepare("select ledger.ensure_partition($1)").await?,
-            copy_transfers: prepare_copy("transfers", TRANSFER_COLUMNS).await?,
-            copy_accounts: prepare_copy("accounts", ACCOUNT_COLUMNS).await?,
-            copy_pendings: prepare_copy("open_pendings", PENDING_COLUMNS).await?,
+            copy_transfers: prepare_copy(client, "transfers", TRANSFER_COLUMNS).await?,
+            copy_accounts: prepare_copy(client, "accounts", ACCOUNT_COLUMNS).await?,
+            copy_pendings: prepare_copy(client, "open_pendings", PENDING_COLUMNS).await?,
             update_accounts: client
                 .prepare(
                     "update ledger.accounts as a set flags = t.flags, debits_pending = t.debits_pending, \
@@ -325,21 +436,11 @@ impl Statements {
         })
     }
 
-    /// Updates the position with a compare-and-set. Returns the number of rows updated.
-    async fn advance_position(&self, client: &Client, from: &Position, to: &Position) -> Result<u64, Error> {
+    async fn advance_position(&self, client: &Client, to: &Position) -> Result<u64, Error> {
         let (height, hash, timestamp) = (to.height.0 as i64, &to.hash.0[..], to.timestamp.0 as i64);
-        let (transfers, accounts) = (to.transfers as i64, to.accounts as i64);
-        let (from_height, from_hash, shard) = (from.height.0 as i64, &from.hash.0[..], to.shard.0 as i32);
-        let parameters: [&(dyn ToSql + Sync); 8] = [
-            &height,
-            &hash,
-            &timestamp,
-            &transfers,
-            &accounts,
-            &from_height,
-            &from_hash,
-            &shard,
-        ];
+        let (transfers, accounts, shard) = (to.transfers as i64, to.accounts as i64, to.shard.0 as i32);
+        let parameters: [&(dyn ToSql + Sync); 6] =
+            [&height, &hash, &timestamp, &transfers, &accounts, &shard];
         client.execute(&self.advance_position, &parameters).await
     }
 

@@ -2,7 +2,7 @@
 
 use crate::common;
 
-use common::{DATABASE, Fixture, RandomHistory};
+use common::{DATABASE, Fixture, RandomHistory, SEPARATE};
 use projection::CheckResult;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -51,10 +51,10 @@ fn the_check_finds_changed_and_deleted_rows() {
 fn tables_match_the_model_for_random_histories() {
     let fixture = Fixture::start();
     let is_long_run = std::env::var_os("SHANRAQ_LONG").is_some();
-    let seeds = if is_long_run { 0..4 } else { 0..2 };
+    let seeds = if is_long_run { 0..6 } else { 0..3 };
     for seed in seeds {
         eprintln!("seed {seed}");
-        let database = format!("books_{seed}");
+        let database = format!("{}_{seed}", if seed % 3 == 2 { SEPARATE } else { "books" });
         fixture.create_database(&database, 10);
         let directory = tempfile::tempdir().unwrap();
         let mut random = StdRng::seed_from_u64(seed);

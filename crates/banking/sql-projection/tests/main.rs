@@ -2,6 +2,7 @@
 
 mod common;
 mod histories;
+mod partitions;
 mod plans;
 mod postgres;
 mod safety;

@@ -4,7 +4,7 @@ use crate::topology::check_path;
 use crate::{Role, Topology, TopologyError, host_port};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
-use std::num::NonZeroU16;
+use std::num::{NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
 
 /// The `[projection_server]` table. Its files must exist on each host that runs the projection.
@@ -13,7 +13,7 @@ use std::path::PathBuf;
 pub struct ProjectionServer {
     /// `host:port` of the server and of any standbys.
     pub hosts: Vec<String>,
-    /// The database that holds the tables.
+    /// The database that holds the tables. Those of an added shard are in the database with the suffix `_` and its number.
     pub database: String,
     /// A member of the role `shanraq_projection`.
     pub user: String,
@@ -25,6 +25,9 @@ pub struct ProjectionServer {
     /// The login with which the projection creates and migrates its schema. Default: the operator does that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<SchemaOwner>,
+    /// The seconds that a partition spans, if `owner` creates the schema. Default: 30 days.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition_s: Option<NonZeroU32>,
 }
 
 /// The login that owns the projection's schema.
@@ -65,7 +68,11 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
             "is not supported with [kubernetes]",
         ),
         (topology.has_regions(), "", "is not supported with [[regions]]"),
-        (topology.shard_count() > 1, "", "is not supported with shards"),
+        (
+            server.partition_s.is_some() && server.owner.is_none(),
+            ".partition_s",
+            "needs `owner`; otherwise pass --partition-s to `shanraq node projection migrate`",
+        ),
         (
             server.hosts.is_empty() || !server.hosts.iter().all(is_address),
             ".hosts",

@@ -338,8 +338,29 @@ fn projection_server_replaces_the_tables_in_the_cluster() {
 }
 
 #[test]
+fn each_shard_has_its_own_database_on_the_projection_server() {
+    let topology = with_projection_server(support::shards());
+    topology.check().unwrap();
+    let targets = topology.hosts.iter().filter_map(|host| {
+        let config: toml::Table = toml::from_str(&rendered_text(
+            &topology,
+            &host.name.to_string(),
+            "projection.toml",
+        )?)
+        .unwrap();
+        Some(format!(
+            "{} {}",
+            host.shard,
+            config["target"]["database"].as_str().unwrap()
+        ))
+    });
+    let targets = std::collections::BTreeSet::from_iter(targets);
+    assert_eq!(Vec::from_iter(targets)[..2], ["0 books", "1 books_1"]);
+}
+
+#[test]
 fn projection_server_is_refused_by_name_where_it_is_unsupported() {
-    for topology in [support::pods(), support::regions(), support::shards()] {
+    for topology in [support::pods(), support::regions()] {
         let error = with_projection_server(topology).check().unwrap_err().to_string();
         assert!(error.contains("projection_server"), "{error}");
     }

@@ -17,7 +17,7 @@ use metrics::{Collector, Exposition};
 use node::{DataLayout, NodeOptions};
 use projection::{
     BlockSource, ConnectOptions, Metrics, PostgresSource, ProjectionError, ProjectorOptions, ReaderSource,
-    Secret, StepResult,
+    Secret, SeparateSource, StepResult,
 };
 use serde::Deserialize;
 use serde_json::json;
@@ -27,7 +27,7 @@ use service::tls_config::{ApiCallers, TlsConfig};
 use std::cell::Cell;
 use std::io::Write;
 use std::net::SocketAddr;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, OnceLock};
@@ -95,7 +95,7 @@ pub struct TargetConfig {
     user: String,
     /// A file with the user's password on its first line.
     password_file: Option<PathBuf>,
-    /// Whether these servers are not the journal's, so that writes need no throttling. Default: false.
+    /// Whether these servers are not the journal's, so that writes need no throttling and can load whole partitions. Default: false.
     #[serde(default)]
     separate_server: bool,
     /// The CA bundle that verifies these servers, instead of the one in `[tls]`.
@@ -103,6 +103,8 @@ pub struct TargetConfig {
     authorities: Option<PathBuf>,
     /// The login with which `run` creates or migrates an outdated schema. Default: `run` fails on one.
     owner: Option<OwnerLogin>,
+    /// The seconds that a partition spans, if `owner` creates the schema. Default: 30 days.
+    partition_s: Option<NonZeroU64>,
     /// TLS settings, derived from `authorities` or `[tls]`.
     #[serde(skip)]
     tls: Tls,
@@ -210,9 +212,11 @@ impl ProjectionConfig {
     pub fn open_source(&self) -> Result<Box<dyn BlockSource>, ProjectionError> {
         if let Some(directory) = &self.journal.directory {
             let opened = DirectorySource::open(directory, self.key_file.clone());
-            return Ok(Box::new(
-                opened.map_err(|error| invalid_option("journal.directory", &error))?,
-            ));
+            let source = opened.map_err(|error| invalid_option("journal.directory", &error))?;
+            return Ok(match self.target.separate_server {
+                true => Box::new(SeparateSource(source)),
+                false => Box::new(source),
+            });
         }
         let (options, keys) = self
             .postgres_options_and_keys()
@@ -397,19 +401,29 @@ fn update_tables(
             on_step,
         )
     };
-    match (project(), &config.target.owner) {
-        (Err(ProjectionError::SchemaVersion { found, known }), Some(owner)) if found < known => {
-            let password = Secret::from_file(&owner.password_file).context("target.owner.password_file")?;
-            let as_owner = ConnectOptions {
-                user: owner.user.clone(),
-                password: Some(password),
-                ..target.clone()
-            };
-            projection::migrate(&as_owner, None)?;
-            tracing::info!(from = found, to = known, "migrated the schema");
-            Ok(project()?)
+    let Some(owner) = &config.target.owner else {
+        return Ok(project()?);
+    };
+    let migrate = || -> Result<()> {
+        let password = Secret::from_file(&owner.password_file).context("target.owner.password_file")?;
+        let as_owner = ConnectOptions {
+            user: owner.user.clone(),
+            password: Some(password),
+            ..target.clone()
+        };
+        let from = projection::migrate(&as_owner, config.target.partition_s)?;
+        tracing::info!(from, to = projection::SCHEMA_VERSION, "migrated the schema");
+        Ok(())
+    };
+    // A server that cannot be reached yet is left to the projection, which retries.
+    if projection::is_migrated(&target).is_ok_and(|it| !it) {
+        migrate()?;
+    }
+    match project() {
+        Err(ProjectionError::SchemaVersion { found, known }) if found < known => {
+            migrate().and_then(|()| Ok(project()?))
         }
-        (result, _) => Ok(result?),
+        result => Ok(result?),
     }
 }
 

@@ -7,8 +7,8 @@ use journal::{Block, BlockHash, BlockReader, Draft, Journal, LocalJournal, Local
 use ledger::{Account, Height, Row, RowKind, TransferFlags};
 use ledger_model::{Generator, GeneratorConfig, Model};
 use projection::{
-    BlockSource, ConnectOptions, Metrics, ProjectionError, Projector, ReaderSource, Secret, WalStatus,
-    migrate,
+    BlockSource, ConnectOptions, Metrics, ProjectionError, Projector, ReaderSource, Secret, SeparateSource,
+    WalStatus, migrate,
 };
 use std::num::NonZeroU64;
 use std::path::Path;
@@ -18,6 +18,8 @@ use storage::{DataKey, FileSystem, KeyId, KeyRing};
 /// The password of every test role.
 pub const TEST_PASSWORD: &str = "only for tests";
 pub const DATABASE: &str = "shanraq";
+/// A database whose name begins like this is projected as if it were on a separate server.
+pub const SEPARATE: &str = "separate";
 /// The connect timeout, generous so that a slow machine does not fail the test.
 const CONNECT_TIMEOUT_MS: u32 = 30_000;
 
@@ -81,7 +83,11 @@ impl Fixture {
     }
 
     pub fn open_projector(&self, database: &str, history: &RandomHistory) -> Projector {
-        let source = Box::new(ThrottledSource(ReaderSource(history.journal.reader())));
+        let blocks = ReaderSource(history.journal.reader());
+        let source: Box<dyn BlockSource> = match database.starts_with(SEPARATE) {
+            true => Box::new(SeparateSource(blocks)),
+            false => Box::new(ThrottledSource(blocks)),
+        };
         let target = self.user_options(database, "projection");
         Projector::open(source, &target, Arc::new(Metrics::default())).unwrap()
     }

@@ -311,8 +311,8 @@ fn ledger_alerts(topology: &Topology) -> Vec<Alert> {
                 "TablesAreOld",
                 Ticket,
                 "5m",
-                "max(shanraq_projection_lag_seconds) > 60",
-                "The SQL projection is more than a minute behind the ledger.",
+                "max(shanraq_projection_lag_seconds - shanraq_projection_planned_lag_seconds or shanraq_projection_lag_seconds) > 60",
+                "The SQL projection is more than a minute behind the ledger, beyond its planned lag.",
                 "projection",
             ),
             alert(

@@ -28,7 +28,7 @@ password_file = \"{password}\"
     let target = topology
         .projection_server
         .as_ref()
-        .map_or_else(|| server.clone(), separate_target);
+        .map_or_else(|| server.clone(), |it| separate_target(it, host));
     let archive = topology.archive_of_pruned_blocks();
     format!(
         "# {HEADER}
@@ -61,6 +61,10 @@ format = \"ecs\"
 }
 
 /// The body of `[target]`, which has the keys of `[projection_server]`.
-fn separate_target(server: &ProjectionServer) -> String {
-    optional_table("target", Some(server)).replacen("\n[target]\n", "separate_server = true\n", 1)
+fn separate_target(server: &ProjectionServer, host: &Host) -> String {
+    let mut server = server.clone();
+    if host.shard > 0 {
+        server.database += &format!("_{}", host.shard);
+    }
+    optional_table("target", Some(&server)).replacen("\n[target]\n", "separate_server = true\n", 1)
 }

@@ -58,7 +58,7 @@ pub fn probe_increase(name: &str, span: &str) -> String {
 
 /// Operations that post transfers or create what they are posted to, as in the `operation` label: REST method
 /// and path, or gRPC name.
-pub const WRITE_OPERATIONS: [&str; 23] = [
+pub const WRITE_OPERATIONS: [&str; 27] = [
     "PUT /v1/payment-mapping",
     "POST /v1/accounts",
     "POST /v1/transfers",
@@ -71,6 +71,10 @@ pub const WRITE_OPERATIONS: [&str; 23] = [
     "POST /v1/transactions/{id}/reversal",
     "POST /v1/transactions/{id}/capture",
     "POST /v1/transactions/{id}/void",
+    "POST /v1/transactions/{id}/adjust",
+    "POST /v1/transfers/{id}/capture",
+    "POST /v1/transfers/{id}/void",
+    "POST /v1/transfers/{id}/adjust",
     "POST /v1/transactions/{id}/refunds",
     "PUT /v1/accounts/{id}/label",
     "POST /v1/accounts/labels",

@@ -294,17 +294,17 @@ groups:
           cause_url: https://192.0.2.1:7482/alerts/VersionsDiffer?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: TablesAreOld
         expr: |-
-          (max(shanraq_projection_lag_seconds) > 60)
+          (max(shanraq_projection_lag_seconds - shanraq_projection_planned_lag_seconds or shanraq_projection_lag_seconds) > 60)
           unless on () (max_over_time(shanraq:starting_since[10s]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
-          or (max(shanraq_projection_lag_seconds) > 60) and ignoring (alertname, alertstate, severity) ALERTS{alertname="TablesAreOld", alertstate="firing"}
+          or (max(shanraq_projection_lag_seconds - shanraq_projection_planned_lag_seconds or shanraq_projection_lag_seconds) > 60) and ignoring (alertname, alertstate, severity) ALERTS{alertname="TablesAreOld", alertstate="firing"}
           or max without (alertname, alertstate, severity) (ALERTS{alertname="TablesAreOld", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 5m
         keep_firing_for: 20s
         labels:
           severity: ticket
         annotations:
-          summary: The SQL projection is more than a minute behind the ledger.
+          summary: The SQL projection is more than a minute behind the ledger, beyond its planned lag.
           runbook_url: docs/runbooks/projection.md
           cause_url: https://192.0.2.1:7482/alerts/TablesAreOld?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: NobodyMovesTheTables

@@ -1,0 +1,130 @@
+//! Tests the loading of whole partitions, and pruning in the background, as on a separate server.
+
+use crate::common::{DATABASE, Fixture, RandomHistory, SEPARATE};
+use journal::Journal as _;
+use projection::{BlockSource, CheckResult, ProjectorOptions, ReaderSource, SeparateSource};
+use std::time::Duration;
+
+/// Everything that defines the partitions, and any table that is not one.
+const DEFINITIONS_SQL: &str = "select c.relname, c.relispartition, c.reloptions, c.relacl, pg_get_expr(c.relpartbound, c.oid), \
+     (select array_agg(pg_get_indexdef(indexrelid) || indisvalid order by pg_get_indexdef(indexrelid)) from pg_index where indrelid = c.oid), \
+     (select array_agg(conname || pg_get_constraintdef(oid) order by conname) from pg_constraint where conrelid = c.oid and contype <> 'n') \
+     from pg_class c where relnamespace = 'ledger'::regnamespace and relkind = 'r' order by 1";
+
+fn start(blocks: u64) -> (Fixture, RandomHistory, tempfile::TempDir) {
+    let (fixture, directory) = (Fixture::start(), tempfile::tempdir().unwrap());
+    fixture.create_database(SEPARATE, 10);
+    let mut history = RandomHistory::new(directory.path(), 1, 1);
+    history.append_blocks(blocks);
+    (fixture, history, directory)
+}
+
+/// Returns the number of steps.
+fn catch_up(fixture: &Fixture, database: &str, history: &RandomHistory) -> usize {
+    let mut projector = fixture.open_projector(database, history);
+    std::iter::repeat_with(|| projector.step(5).unwrap().blocks)
+        .take_while(|it| *it > 0)
+        .count()
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_partition_is_loaded_in_one_step_and_equals_one_that_was_filled_row_by_row() {
+    let (fixture, history, _directory) = start(150);
+    let [row_by_row, whole] = [DATABASE, SEPARATE].map(|database| catch_up(&fixture, database, &history));
+    fixture.assert_tables_match(SEPARATE, &history.drafts.expected, "whole partitions");
+    assert_eq!(
+        fixture.sql_in(SEPARATE, DEFINITIONS_SQL),
+        fixture.sql(DEFINITIONS_SQL)
+    );
+    let partitions =
+        fixture.sql("select count(*) from pg_inherits where inhparent = 'ledger.transfers'::regclass");
+    assert!(
+        whole <= partitions.parse::<usize>().unwrap() + 1 && 2 * whole < row_by_row,
+        "{whole} {row_by_row} {partitions}"
+    );
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_schema_without_the_staging_functions_is_filled_row_by_row_until_it_is_migrated() {
+    let (fixture, history, _directory) = start(30);
+    let admin = fixture.admin_options(SEPARATE);
+    fixture.sql_in(
+        SEPARATE,
+        "drop function ledger.stage_partition, ledger.attach_partition",
+    );
+    assert!(!projection::is_migrated(&admin).unwrap());
+    catch_up(&fixture, SEPARATE, &history);
+    fixture.assert_tables_match(SEPARATE, &history.drafts.expected, "before the migration");
+    projection::migrate(&admin, None).unwrap();
+    assert!(projection::is_migrated(&admin).unwrap());
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_load_that_is_stopped_or_disconnected_at_any_point_leaves_whole_steps() {
+    let (fixture, history, _directory) = start(60);
+    let (target, reader) = (
+        fixture.user_options(SEPARATE, "projection"),
+        history.journal.reader(),
+    );
+    let options = ProjectorOptions {
+        step_rows_max: 5,
+        ..ProjectorOptions::default()
+    };
+    let is_whole_sql = "select transfers = (select count(*) from ledger.transfers) and not exists \
+         (select from pg_class where relname ~ '^transfers_[0-9_]+$' and relkind = 'r' and not relispartition) from ledger.position";
+    let disconnect_sql = "select pg_terminate_backend(pid, 10000) from pg_stat_activity where application_name = 'shanraq projection'";
+    let mut interrupted_loads = 0;
+    for stop_at in 1.. {
+        let mut calls = 0;
+        let wait = |_| {
+            calls += 1;
+            assert_eq!(fixture.sql_in(SEPARATE, is_whole_sql), "t");
+            if calls == stop_at {
+                let is_loading_sql =
+                    "select count(*) from pg_stat_activity where state = 'idle in transaction'";
+                interrupted_loads += usize::from(fixture.sql(is_loading_sql) != "0");
+            }
+            if calls == stop_at && stop_at % 2 == 0 {
+                fixture.sql(disconnect_sql);
+                return true;
+            }
+            calls < stop_at
+        };
+        let source = || Ok(Box::new(SeparateSource(ReaderSource(reader.clone()))) as Box<dyn BlockSource>);
+        projection::run(source, &target, options, &Default::default(), wait, |_| {}).unwrap();
+        if projection::position(&target).unwrap().hash == history.head_hash() {
+            break;
+        }
+    }
+    assert!(interrupted_loads > 1);
+    fixture.assert_tables_match(SEPARATE, &history.drafts.expected, "after the interruptions");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn pruning_beside_the_steps_ends_with_the_tables_of_pruning_between_them() {
+    let (fixture, mut history, _directory) = start(0);
+    let window = Duration::from_secs(15);
+    let mut projectors = [DATABASE, SEPARATE].map(|database| fixture.open_projector(database, &history));
+    for _ in 0..3 {
+        history.append_blocks(40);
+        for projector in &mut projectors {
+            while projector.step(20).unwrap().blocks > 0 {
+                projector.prune(window, 1_000_000).unwrap();
+            }
+        }
+    }
+    let contents_sql = "select (select md5(string_agg(t::text, '' order by timestamp_ns)) from ledger.transfers t), r.transfers, \
+         (select md5(string_agg(o::text, '' order by account_id)) from ledger.opening_balances o) from ledger.retention r";
+    harness::wait::eventually(|| {
+        projectors
+            .iter_mut()
+            .for_each(|it| it.prune(window, 1_000_000).unwrap());
+        fixture.sql_in(SEPARATE, contents_sql) == fixture.sql(contents_sql)
+    });
+    assert_ne!(fixture.sql("select transfers from ledger.retention"), "0");
+    assert_eq!(projectors[1].check(1_000_000).unwrap(), Some(CheckResult::Equal));
+}

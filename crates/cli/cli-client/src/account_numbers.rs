@@ -62,7 +62,7 @@ impl GrpcClient {
     }
 
     /// Returns the overdraft limits of those of the accounts that have one.
-    pub(crate) fn overdraft_limits(&mut self, ids: &[AccountId]) -> Result<Vec<(AccountId, Amount)>> {
+    pub fn overdraft_limits(&mut self, ids: &[AccountId]) -> Result<Vec<(AccountId, Amount)>> {
         let body = serde_json::json!({ "ids": Vec::from_iter(ids.iter().map(ToString::to_string)) });
         let page = self.query_over_rest::<AccountPage>("/v1/accounts/lookup", &body)?;
         let accounts = page.into_iter().flat_map(|it| it.accounts);

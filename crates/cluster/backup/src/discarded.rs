@@ -132,6 +132,9 @@ pub struct TransferLine {
     /// Set only for a scheduled transfer.
     #[serde(skip_serializing_if = "String::is_empty")]
     not_before: String,
+    /// Set only for a hold that continues another.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    renewal_of: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     metadata: Option<Box<RawValue>>,
 }
@@ -201,10 +204,11 @@ impl DiscardedEntry {
                 };
                 for (transfer, metadata) in with_metadata(chain) {
                     let accounts = [transfer.debit_account_id, transfer.credit_account_id];
-                    lines.push(TransferLine::from_transfer(
-                        transfer,
-                        text.read(accounts, metadata)?,
-                    )?);
+                    let renewal = metadata.and_then(|it| ledger::envelope::Renewal::split(it).0);
+                    lines.push(TransferLine {
+                        renewal_of: nonzero_text(renewal.map_or(0, |it| it.original.0)),
+                        ..TransferLine::from_transfer(transfer, text.read(accounts, metadata)?)?
+                    });
                 }
             }
             Effect::Failed(transfer, _) => shown.failed.push(transfer.id.0.to_string()),
@@ -410,6 +414,13 @@ impl AccountLine {
 }
 
 impl TransferLine {
+    /// The id, if the transfer is a renewal.
+    pub(crate) fn renewal_id(&self) -> Option<u128> {
+        parse_u128("id", &self.id)
+            .ok()
+            .filter(|_| !self.renewal_of.is_empty())
+    }
+
     /// The id, if the transfer is scheduled.
     pub(crate) fn scheduled_id(&self) -> Option<String> {
         self.flags
@@ -435,6 +446,7 @@ impl TransferLine {
             user_data_32: transfer.user_data_32,
             timestamp: nonzero_text(wire.timestamp),
             not_before: nonzero_text(wire.not_before),
+            renewal_of: String::new(),
             metadata,
         })
     }

@@ -83,8 +83,14 @@ impl Service {
             let (ancestry, mut items) = (Ancestry::of(&self.node, &holds).await?, Vec::new());
             // Each leg of a held transaction can be posted alone.
             for hold in &holds {
-                let texts = ancestry
-                    .lineage(hold)
+                let lineage = ancestry.lineage(hold);
+                // A clearance of the first hold also covers what a partial capture has kept of it.
+                let mut payment = hold.row.transfer;
+                let first_hold = ancestry.root_of(hold.into());
+                for first in lineage.iter().filter(|it| it.row.transfer.id == first_hold) {
+                    payment.amount = payment.amount.max(first.row.transfer.amount);
+                }
+                let texts = lineage
                     .into_iter()
                     .flat_map(|it| {
                         [
@@ -93,7 +99,7 @@ impl Service {
                         ]
                     })
                     .flatten();
-                items.extend(texts.map(|json| waiting(hold.row.transfer, json)));
+                items.extend(texts.map(|json| waiting(payment, json)));
             }
             self.rescreen(screener, items).await?;
         }

@@ -78,7 +78,7 @@ pub use node::sharding::{
 pub use node::{AccountFilter, ChangeFeed, Node, StoredText, TextCensus};
 pub use node::{TextInventory, UnbookedState, UnbookedText};
 pub use options::NodeOptions;
-pub use preconditions::{Preconditions, Proposer, Screened, first_to_pay};
+pub use preconditions::{Preconditions, Proposer, Screened, first_to_pay, increases};
 pub use priority::{Priority, run_at_low_priority};
 pub use query_threads::{read_audit_trail, run_job, run_query};
 pub use reads::{AccountRange, LedgerView};

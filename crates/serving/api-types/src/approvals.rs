@@ -206,6 +206,14 @@ pub struct ProposedTransfer {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub refund_of: Option<Decimal>,
+    /// For a hold that increases another: how much it adds, in minor units.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub added_amount: Option<Decimal>,
+    /// With `added_amount`: the most that one of its accounts then pays or receives in the whole payment, including captures.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub new_total: Option<Decimal>,
     /// When a scheduled transfer is due, or the time of an imported one, in nanoseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Uint64>,

@@ -309,13 +309,20 @@ fn refusal_detail(result: &str, refused_by: Option<ledger::Control>, new_id_requ
         "exceeds_credits" => "the debit account has insufficient funds".to_owned(),
         "exceeds_debits" => "the credit account would exceed its limit".to_owned(),
         "exceeds_refundable_amount" => "the amount is more than what remains to be refunded".to_owned(),
-        "transfer_not_refundable" => "only a transfer that has posted money can be refunded".to_owned(),
+        "transfer_not_refundable" => {
+            "only money that has been posted can be refunded, and not what is still held".to_owned()
+        }
         "transfer_is_a_refund" => "a refund cannot be refunded".to_owned(),
         result => result.replace('_', " "),
     };
+    let can_succeed_later = ["exceeds_pending_transfer_amount", "transfer_not_refundable"].contains(&result);
     let advice = match new_id_required {
         true => {
             "This id is used up, so a new attempt needs a new id, and a new idempotency key if it has one"
+        }
+        false if can_succeed_later => {
+            "The same request can succeed once the payment has changed, so repeat it only with the same id or idempotency key. \
+             A corrected request needs a new key"
         }
         false => "A corrected request may use the same id. If it has an idempotency key, give it a new one",
     };

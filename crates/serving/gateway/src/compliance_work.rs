@@ -14,7 +14,7 @@ use controls::{Refusal, Setting};
 use evidence::record::SubjectKind;
 use ledger::envelope::Envelope;
 use ledger::{Account, AccountId, Events, Height, Transfer, TransferFlags, TransferId};
-use node::{Preconditions, ReadError, Reply, RequestBody, Screened, SubmitError};
+use node::{Preconditions, ReadError, Reply, RequestBody, Screened, SubmitError, increases};
 use payment_view::Ancestry;
 use policy::{Environment, Verdict};
 use reconciliation::Report;
@@ -123,6 +123,45 @@ impl Gateway {
         Ok(subjects)
     }
 
+    /// An increase is screened as a new payment of the new total, because a clearance may cover only the old amount.
+    async fn increase_subjects(&self, transfers: &Events<Transfer>) -> Result<Vec<Subject>, ReadError> {
+        let increases = Vec::from_iter(increases(transfers));
+        let originals = self
+            .node
+            .transfers(increases.iter().map(|(_, mark)| mark.original).collect())
+            .await?;
+        let ancestry = Ancestry::of(&self.node, &originals).await?;
+        let by_id: HashMap<TransferId, _> = originals.iter().map(|it| (it.row.transfer.id, it)).collect();
+        let (mut subjects, mut screened) = (Vec::new(), HashSet::new());
+        for (renewal, mark) in increases {
+            let lineage = by_id.get(&mark.original).map(|it| ancestry.lineage(it));
+            for view in lineage
+                .into_iter()
+                .flatten()
+                .filter(|it| screened.insert(it.row.transfer.id))
+            {
+                if view.withheld == Some(node::Withheld::KeyUnavailable) {
+                    self.node.key_set()?;
+                }
+                let text = node::PlainText {
+                    metadata: Some(view.metadata.clone().unwrap_or_else(|| b"{}".to_vec())),
+                    reference: view.reference.clone(),
+                };
+                let sealed = self.node.encrypt_event_text(None, &[], None, text);
+                subjects.push(Subject {
+                    target: Target::Payment(renewal.id.0),
+                    transfer: Some(Transfer {
+                        amount: mark.total,
+                        ..*renewal
+                    }),
+                    with_reference: view.reference.as_ref().map(|_| sealed.clone()),
+                    text: SubjectText::Stored(sealed),
+                });
+            }
+        }
+        Ok(subjects)
+    }
+
     pub(crate) async fn screen_transfers(
         &self,
         request: Request<'_>,
@@ -173,6 +212,8 @@ impl Gateway {
                 self.await_read(deadline, self.refund_subjects(&transfers.events))
                     .await?,
             );
+        } else if increases(transfers).next().is_some() {
+            subjects.extend(Box::pin(self.await_read(deadline, self.increase_subjects(transfers))).await?);
         }
         Ok(subjects)
     }

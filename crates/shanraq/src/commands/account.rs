@@ -182,9 +182,10 @@ pub(super) fn minor_units(
         .get_as::<StoredAccount>(&format!("/v1/accounts/{account}"))?
         .ledger;
     let descriptions = remote.connect()?.ledger_descriptions()?;
-    Ok(MinorUnits(
-        amount.to_minor(ledger, descriptions.get(&ledger)).context(flag)?,
-    ))
+    let minor = amount.to_minor(ledger, descriptions.get(&ledger));
+    minor
+        .map(MinorUnits)
+        .map_err(|error| anyhow::anyhow!(format!("{error:#}").replacen("--amount", flag, 1)))
 }
 
 /// Runs the command. Returns false if the ledger rejected the request or an account was not found.
@@ -361,7 +362,24 @@ fn show_accounts(remote: &mut GrpcClient, ids: &[u128], json: bool) -> Result<bo
     let values = accounts
         .iter()
         .map(|it| output::account_to_json(it, &descriptions));
-    let values = values.collect::<Result<Vec<_>>>()?;
+    let mut values = values.collect::<Result<Vec<_>>>()?;
+    let accounts = accounts
+        .iter()
+        .map(convert::account_from_wire)
+        .collect::<Result<Vec<_>, _>>()?;
+    let must_have_funds = accounts
+        .iter()
+        .filter(|it| it.flags.contains(AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS));
+    for ids in Vec::from_iter(must_have_funds.map(|it| it.id)).chunks(EVENTS_PER_REQUEST_MAX) {
+        let limits = std::collections::HashMap::<_, _>::from_iter(remote.overdraft_limits(ids)?);
+        for (value, account) in values.iter_mut().zip(&accounts) {
+            if let Some(limit) = limits.get(&account.id) {
+                value["overdraft_limit"] = json!(limit.to_string());
+                value["available_with_overdraft"] =
+                    json!(account.balances.available_with_overdraft(*limit).to_string());
+            }
+        }
+    }
     output::print(&values, json)?;
     Ok(output::report_missing("account", ids, &values))
 }

@@ -340,6 +340,11 @@ fn print_proposal(
     for transfer in &proposal.transfers {
         let mut details = transfer.flags.clone();
         details.extend(transfer.pending_id.map(|id| format!("of hold {id}")));
+        details.extend(transfer.added_amount.zip(transfer.new_total).map(|amounts| {
+            let [added, total] =
+                <[Decimal; 2]>::from(amounts).map(|it| amount_text(it, transfer.ledger, descriptions));
+            format!("adds {added} to a new total of {total}")
+        }));
         details.extend(transfer.refund_of.map(|id| format!("refund of {id}")));
         details.extend(
             transfer

@@ -17,6 +17,7 @@ mod parties;
 mod planted;
 mod pruning;
 mod recovery;
+mod renewals;
 mod reviews;
 mod screening;
 mod uploads;

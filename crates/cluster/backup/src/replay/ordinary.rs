@@ -40,7 +40,8 @@ impl Replay<'_> {
         if !request.accounts.is_empty() {
             self.create_accounts(remote, request.accounts)?;
         }
-        let transfers = self.defer_scheduled(request.transfers, list);
+        let transfers = self.without_renewals(&request.transfers, list);
+        let transfers = self.defer_scheduled(transfers, list);
         self.create_transfers(remote, transfers)?;
         self.mark_ids_failed(remote, &request.failed_ids)?;
         let cancelled_ids = self.without_conflicts("cancelling transfer", request.cancelled_ids);
@@ -50,6 +51,23 @@ impl Replay<'_> {
         self.execute_scheduled(remote, &request.executed)?;
         let expired_ids = self.without_conflicts("releasing the expired hold", request.expired_ids);
         self.void_expired_holds(remote, &expired_ids)
+    }
+
+    /// Reports the chains that renew a hold, and returns the rest. An ordinary request cannot tie the new hold to its payment.
+    fn without_renewals(&mut self, transfers: &[proto::Transfer], list: &Survey) -> Vec<proto::Transfer> {
+        const REASON: &str = "a partial capture or an adjustment needs its proof; repeat it with its /capture or /adjust route";
+        let mut rest = Vec::new();
+        for chain in transfers.split_inclusive(|it| !is_linked(it)) {
+            if !chain.iter().any(|it| list.renewal_ids.contains(&transfer_id(it))) {
+                rest.extend_from_slice(chain);
+                continue;
+            }
+            self.conflicts.add_withheld(chain, REASON);
+            for transfer in chain {
+                self.count_result("transfer", &transfer_id(transfer).to_string(), REASON);
+            }
+        }
+        rest
     }
 
     /// Reports the ids that may now belong to other transfers, and returns the rest.

@@ -101,7 +101,7 @@ impl<A: Archive> Sequencer<A> {
         }
     }
 
-    /// Whether the command would store encrypted text that may hold a name, or refund a transfer that may have one.
+    /// Whether the command would store encrypted text that may hold a name, or refund or increase a payment that may have one.
     fn may_bring_names(
         &self,
         command: &Command,
@@ -110,7 +110,10 @@ impl<A: Archive> Sequencer<A> {
         for transfer in transfers.iter().flat_map(|(it, is_refund)| {
             let with_text = it.metadata.iter().filter(|at| at.has_text());
             let with_metadata = with_text.filter_map(|at| first_to_pay(&it.events, at.index as usize));
-            with_metadata.chain(it.events.iter().filter(move |_| *is_refund))
+            let increases = crate::increases(it).map(|(renewal, _)| renewal);
+            with_metadata
+                .chain(increases)
+                .chain(it.events.iter().filter(move |_| *is_refund))
         }) {
             if self.is_unused(transfer.id)? {
                 return Ok(true);

@@ -108,6 +108,20 @@ pub(super) fn proposal_with_content(
         .into_iter()
         .map(|it| proposed_transfer(it, are_refunds))
         .collect();
+    let increases = visible
+        .proposal
+        .request
+        .content
+        .transfers()
+        .into_iter()
+        .flat_map(node::increases);
+    let increases =
+        std::collections::HashMap::<_, _>::from_iter(increases.map(|(hold, mark)| (hold.id.0, mark)));
+    for transfer in &mut view.transfers {
+        let mark = increases.get(&transfer.id.0);
+        (transfer.added_amount, transfer.new_total) =
+            mark.map(|it| (Decimal(it.added.0), Decimal(it.total.0))).unzip();
+    }
     Ok(view)
 }
 
@@ -144,6 +158,8 @@ fn proposed_transfer(
             .collect(),
         accounting_time: stated_second(&transfer).map(|second| Uint64(u64::from(second) * 1_000_000_000)),
         closing_entry: is_closing_entry(&transfer),
+        added_amount: None,
+        new_total: None,
         refund_of: is_refund.then_some(Decimal(transfer.user_data_128)),
         pending_id: Some(transfer.pending_id)
             .filter(|id| id.0 != 0)

@@ -25,6 +25,7 @@ async fn an_order_keeps_its_rest_until_a_final_capture() {
         ("capture", part(9, 71), "422 exceeds_pending_transfer_amount", "held 70 30 0 30"),
         ("capture", json!({ "id": 9, "accounts": by_account(&[(3, 7)]), "final": false }), "201 booked", "held 63 37 0 37"),
         ("refunds", json!({ "id": 10 }), "201 booked", "held 63 37 37 0"),
+        ("refunds", json!({ "id": 11, "amount": 1 }), "422 transfer_not_refundable", "held 63 37 37 0"),
         ("adjust", json!({ "id": 11 }), "400 /add_amount", "held 63 37 37 0"),
         ("adjust", json!({ "id": 11, "add_amount": 0 }), "400 /add_amount", "held 63 37 37 0"),
         ("adjust", json!({ "id": 11, "add_amount": 38 }), "422 exceeds_credits, new id", "held 63 37 37 0"),
@@ -204,4 +205,42 @@ async fn a_policy_judges_an_increase_with_what_was_already_captured() {
             .await;
         assert_eq!(response.status, status, "{}", response.json());
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_capture_does_not_reopen_the_account_that_its_hold_has_closed() {
+    let bank = bank_with_wallet().await;
+    put(
+        &bank,
+        transfer(10, 3, 2, 0, json!({ "flags": ["pending", "closing_debit"] })),
+    )
+    .await;
+    assert!(
+        post(&bank, "transfers/10/capture", json!({ "id": 11 }))
+            .await
+            .starts_with("422")
+    );
+    assert_eq!(
+        post(&bank, "transfers/10/adjust", json!({ "id": 12, "timeout": 1 })).await,
+        "400 "
+    );
+    assert_eq!(get(&bank, "accounts/3").await["flags"], json!(["closed"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leg_that_has_expired_on_its_own_does_not_block_the_rest() {
+    let bank = bank_with_wallet().await;
+    hold_sale(&bank).await;
+    post(
+        &bank,
+        &format!("transfers/{}/adjust", derive_leg_id(7, 1)),
+        json!({ "id": 8, "timeout": 1 }),
+    )
+    .await;
+    while get(&bank, "events?types=hold.expired&since=1&wait=10").await["events"][0].is_null() {}
+    assert_eq!(
+        post(&bank, "transactions/7/capture", json!({ "id": 9 })).await,
+        "201 booked"
+    );
+    assert_eq!(progress(&bank, 7).await, "booked 0 90 0 90");
 }

@@ -227,7 +227,12 @@ fn transfers(v: &Visitor, directory: &Directory, proposal: &StoredProposal, offs
                 td { (directory.link_with_number(v, transfer.debit_account_id)) }
                 td { (directory.link_with_number(v, transfer.credit_account_id)) }
                 td.number { (directory.money(v, transfer.ledger, transfer.amount)) }
-                td.proposed { (transfer_details(v, transfer)) }
+                td.proposed {
+                    @for (label, amount) in [(t!(v, "hold-added"), transfer.added_amount), (t!(v, "hold-new-total"), transfer.new_total)] {
+                        @if let Some(amount) = amount { p { strong { (label) ": " (directory.money(v, transfer.ledger, amount)) } } }
+                    }
+                    (transfer_details(v, transfer))
+                }
             }
         }
     };

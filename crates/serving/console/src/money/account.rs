@@ -231,7 +231,15 @@ impl AccountView<'_> {
                 t!(v, "account-aliases"),
                 html! { @for alias in aliases { div { bdi { (alias) } } } },
             ),
-            (t!(v, "account-kind"), html! { (t!(v, kind_key(&account.flags))) }),
+            (
+                t!(v, "account-kind"),
+                html! {
+                    @match account.overdraft_limit {
+                        Some(limit) => { (t!(v, "account-kind-overdraft")) " " (self.directory.money(v, account.ledger, limit)) }
+                        None => { (t!(v, kind_key(&account.flags))) }
+                    }
+                },
+            ),
             (t!(v, "money-ledger"), ledger),
             (t!(v, "money-code"), html! { (account.code) }),
             (t!(v, "account-opened"), v.time(account.timestamp)),

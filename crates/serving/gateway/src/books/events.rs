@@ -33,6 +33,7 @@ const SEARCH_TIME_MAX: Duration = Duration::from_millis(500);
 const CAUSES_PER_STEP_MAX: usize = 4_096;
 /// A page ends once its orders have this many legs, because each event repeats their postings.
 const ORDER_LEGS_PER_PAGE_MAX: usize = 8_192;
+const ORDER_TIME_MAX: Duration = Duration::from_secs(5);
 const PERMISSION_RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The names of all event types. They are part of the API.
@@ -292,7 +293,7 @@ impl Gateway {
             let mut found = self.resolve_causes(request, filter, causes).await?;
             if wants_orders {
                 let (with_orders, stopped_at) = self
-                    .add_order_events(request, filter, found, &mut leg_count, stops_at)
+                    .add_order_events(request, filter, found, &mut leg_count)
                     .await?;
                 found = with_orders;
                 if let Some(position) = stopped_at {
@@ -330,8 +331,10 @@ impl Gateway {
         filter: &ReadFilter,
         events: Vec<Event>,
         leg_count: &mut usize,
-        stops_at: Instant,
     ) -> Result<(Vec<Event>, Option<EventCursor>), AuthError> {
+        // The dropped events are read again by the next call, so this must not stop after only a few.
+        let now = Instant::now();
+        let stops_at = now + ORDER_TIME_MAX.min(request.deadline.saturating_duration_since(now) / 2);
         let (mut all, mut known) = (Vec::new(), KnownOrders::default());
         for mut event in events {
             let (cursor, update) = match &event.subject {

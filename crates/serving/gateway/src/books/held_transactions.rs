@@ -82,7 +82,7 @@ impl Gateway {
                 .len()
                 > 1
         {
-            let detail = "cannot be added to one leg, because the controls judge the whole payment; adjust its transaction";
+            let detail = "cannot be added to one leg, because the controls judge the whole payment; adjust its transaction, or place a new hold if it has none";
             return Err(AuthError::invalid_field("/add_amount", detail));
         }
         self.change_holds(request, vec![leg], change, follow_up).await
@@ -113,7 +113,7 @@ impl Gateway {
         let key = self.key_of_hold_request(&asked)?;
         let (mut chain, mut own) = self.plan_hold_request(&asked).await?;
         loop {
-            if let Some(refusal) = earlier_refusal(&chain, &own) {
+            if let Some(refusal) = self.earlier_refusal(&asked, &chain, &own).await {
                 return Ok(refusal);
             }
             self.authorize_new_totals(request, &chain.new_totals).await?;
@@ -139,6 +139,47 @@ impl Gateway {
                 (planned, _) => (chain, own) = planned?,
             }
         }
+    }
+
+    /// The result of an earlier attempt that has used up one of the ids. A shorter chain would escape that id, and an increase
+    /// would be proposed again.
+    async fn earlier_refusal(
+        &self,
+        asked: &HoldRequest<'_>,
+        chain: &HoldChain,
+        own: &[TransferRecord],
+    ) -> Option<TransactionResult> {
+        let skipped = if chain.new_totals.is_empty() {
+            chain.transfers.len()
+        } else {
+            0
+        };
+        let mut records = asked
+            .ids
+            .iter()
+            .zip(own)
+            .skip(skipped)
+            .filter(|_| own[0].transfer().is_none());
+        let (id, reason) = records.find_map(|(id, record)| match record {
+            TransferRecord::Failed { reason, .. } => Some((*id, *reason)),
+            _ => None,
+        })?;
+        let result = CreateTransferResult::IdAlreadyFailed;
+        let reply = TransferReply {
+            result,
+            timestamp: TimestampNs(0),
+            debit: Balances::default(),
+            credit: Balances::default(),
+            reason,
+        };
+        let mut results = TransferResults::unrestricted(vec![reply], false);
+        self.add_refusing_controls(asked.request.deadline, &[id], &mut results)
+            .await;
+        Some(TransactionResult {
+            transfers: chain.transfers[..1].to_vec(),
+            outcome: TransactionOutcome::Refused { index: 0, result },
+            results: Filtered(results),
+        })
     }
 
     /// The chain to submit, and the records of the request's ids. A repeat gets the chain of its first attempt.
@@ -252,29 +293,4 @@ impl Gateway {
         // The hold exists, so a failed lookup must not report that nothing was done.
         state.await.map_err(|_: AuthError| AuthError::ResponseLost)
     }
-}
-
-/// The result of an earlier attempt that used up an id which this shorter chain would escape.
-fn earlier_refusal(chain: &HoldChain, own: &[TransferRecord]) -> Option<TransactionResult> {
-    let mut spare = own
-        .iter()
-        .skip(chain.transfers.len())
-        .filter(|_| own[0].transfer().is_none());
-    let reason = spare.find_map(|record| match record {
-        TransferRecord::Failed { reason, .. } => Some(*reason),
-        _ => None,
-    })?;
-    let result = CreateTransferResult::IdAlreadyFailed;
-    let reply = TransferReply {
-        result,
-        timestamp: TimestampNs(0),
-        debit: Balances::default(),
-        credit: Balances::default(),
-        reason,
-    };
-    Some(TransactionResult {
-        transfers: chain.transfers[..1].to_vec(),
-        outcome: TransactionOutcome::Refused { index: 0, result },
-        results: Filtered(TransferResults::unrestricted(vec![reply], false)),
-    })
 }

@@ -4,6 +4,7 @@
 //! hold, its renewal, which continues the same payment.
 
 use super::effects::resolves_hold;
+use crate::authorizer::SECOND_NS;
 use crate::{AuthError, Gateway};
 use ledger::{RowKind, Transfer, TransferFlags};
 use node::TransferView;
@@ -46,6 +47,14 @@ impl HoldHistory {
             .resolution
             .as_ref()
             .is_some_and(|it| it.row.kind == RowKind::Expired)
+    }
+
+    /// When the latest hold times out, or would have, in nanoseconds. `u64::MAX` for never.
+    pub fn expires_at(&self) -> u64 {
+        match self.latest().hold {
+            Transfer { timeout: 0, .. } => u64::MAX,
+            hold => hold.timestamp.0 + u64::from(hold.timeout) * SECOND_NS,
+        }
     }
 
     /// Oldest first.

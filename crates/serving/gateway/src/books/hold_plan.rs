@@ -13,6 +13,8 @@ use ledger::{
 
 /// Every read of a payment follows all of its renewals.
 const RENEWALS_PER_LEG_MAX: usize = 250;
+/// Legs that expire within this time of each other count as expiring together.
+const COMMON_EXPIRY_NS: u64 = 5 * SECOND_NS;
 
 /// What a request does with the holds of a payment.
 #[derive(Clone, Debug)]
@@ -90,9 +92,13 @@ impl HoldPlan<'_> {
                 HoldChange::Adjust { .. } => (0, amount),
                 _ => (amount, 0),
             };
+            // Voiding a hold of 0 could reopen the account that it has closed, which a capture must not do.
+            let is_post =
+                posted > 0 || hold.amount.0 == 0 && matches!(self.change, HoldChange::Capture { .. });
+            let id = self.ids[chain.transfers.len()];
             chain
                 .transfers
-                .push(resolution(hold, self.ids[chain.transfers.len()], posted));
+                .push(resolution(hold, id, is_post.then_some(posted)));
             let rest = hold.amount.0.saturating_sub(posted);
             if !self.change.is_final() && leg.is_open() && (rest > 0 || posted == 0) {
                 let total = |side| totals.get(&side).copied().filter(|_| added > 0).unwrap_or(0);
@@ -127,9 +133,15 @@ impl HoldPlan<'_> {
         };
         let first_holds = Vec::from_iter(self.legs.iter().map(|it| *it.first()));
         let names = Vec::from_iter(first_holds.iter().map(|it| it.id));
-        // An expired leg keeps its part, so that the request fails instead of booking less or charging another leg.
+        // While the whole payment expires, an expired leg keeps its part. The request then fails, and does not book less or
+        // charge another leg. A leg that has expired well before the others is settled.
+        let open_legs = self.legs.iter().filter(|it| it.is_open());
+        let last_expiry = open_legs.map(HoldHistory::expires_at).max().unwrap_or(0);
+        let is_expiring = |leg: &HoldHistory| {
+            leg.has_expired() && last_expiry.saturating_sub(leg.expires_at()) <= COMMON_EXPIRY_NS
+        };
         let remaining =
-            |leg: &HoldHistory| (leg.is_open() || leg.has_expired()).then(|| leg.latest().hold.amount.0);
+            |leg: &HoldHistory| (leg.is_open() || is_expiring(leg)).then(|| leg.latest().hold.amount.0);
         let remaining = Vec::from_iter(self.legs.iter().map(remaining));
         let amounts = match (self.change, portion.shares(&first_holds, &names)?) {
             (_, None) => remaining,
@@ -221,16 +233,16 @@ impl HoldPlan<'_> {
     }
 }
 
-/// Posts `amount` of a hold, or voids it if that is 0.
-fn resolution(hold: &Transfer, id: TransferId, amount: u128) -> Transfer {
-    let kind = match amount {
-        0 => Flags::VOID_PENDING_TRANSFER,
-        _ => Flags::POST_PENDING_TRANSFER,
+/// Posts an amount of a hold, or voids it.
+fn resolution(hold: &Transfer, id: TransferId, posted: Option<u128>) -> Transfer {
+    let kind = match posted {
+        None => Flags::VOID_PENDING_TRANSFER,
+        Some(_) => Flags::POST_PENDING_TRANSFER,
     };
     Transfer {
         id,
         pending_id: hold.id,
-        amount: Amount(amount),
+        amount: Amount(posted.unwrap_or(0)),
         flags: kind | Flags::LINKED,
         timeout: 0,
         timestamp: TimestampNs(0),

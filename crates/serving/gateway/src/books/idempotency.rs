@@ -199,16 +199,23 @@ impl Gateway {
 
     /// The id that the key derives for each transfer, which is used if the transfer has none.
     ///
-    /// A chain that resolves a hold or schedules a transfer gets ids on the only shard that can book it, so no release
+    /// A chain that resolves a hold, or schedules, balances or closes, gets ids on the only shard that can book it, so no release
     /// has booked it under others. Every other chain must keep its ids on shard 0, where a first attempt may be.
     #[must_use]
     pub fn derive_transfer_ids(&self, key: &RequestKey, transfers: &[Transfer]) -> Vec<u128> {
-        let anchor_of = |it: &Transfer| match resolves_hold(it) {
-            true => Some(it.pending_id.0),
-            false => it
-                .flags
-                .contains(TransferFlags::SCHEDULED)
-                .then_some(it.debit_account_id.0),
+        let anchor_of = |it: &Transfer| match it.flags {
+            _ if resolves_hold(it) => Some(it.pending_id.0),
+            flags
+                if flags.intersects(
+                    TransferFlags::SCHEDULED | TransferFlags::BALANCING_DEBIT | TransferFlags::CLOSING_DEBIT,
+                ) =>
+            {
+                Some(it.debit_account_id.0)
+            }
+            flags if flags.intersects(TransferFlags::BALANCING_CREDIT | TransferFlags::CLOSING_CREDIT) => {
+                Some(it.credit_account_id.0)
+            }
+            _ => None,
         };
         let chains = transfers.split_inclusive(|it| !it.flags.contains(TransferFlags::LINKED));
         let anchors =

@@ -32,6 +32,7 @@ struct Originals {
     captured_at: Vec<TimestampNs>,
     /// Whether any hold is open or was renewed, so that another attempt can find other posts.
     is_captured_in_parts: bool,
+    has_open_hold: bool,
 }
 
 impl Originals {
@@ -58,6 +59,7 @@ struct RefundRequest<'a> {
     first_leg: TransferId,
     portion: &'a Portion,
     is_captured_in_parts: bool,
+    has_open_hold: bool,
 }
 
 impl Gateway {
@@ -99,6 +101,7 @@ impl Gateway {
             first_leg: original.id,
             portion: &portion,
             is_captured_in_parts: originals.is_captured_in_parts,
+            has_open_hold: originals.has_open_hold,
         };
         let shares = amount.map(|Amount(amount)| {
             vec![Share {
@@ -172,6 +175,7 @@ impl Gateway {
             if posted.is_empty() {
                 posted.push((leg, TimestampNs(0)));
             }
+            originals.has_open_hold |= is_hold && history.is_open();
             originals.is_captured_in_parts |= is_hold && (history.is_open() || history.0.len() > 1);
             // A chain can contain both a hold and its post.
             for (transfer, captured_at) in posted.into_iter().filter(|(it, _)| seen.insert(it.id)) {
@@ -219,6 +223,7 @@ impl Gateway {
             first_leg,
             portion,
             is_captured_in_parts: originals.is_captured_in_parts,
+            has_open_hold: originals.has_open_hold,
         };
         Box::pin(self.book_refunds(
             request,
@@ -289,6 +294,10 @@ impl Gateway {
             let is_outdated = plan.depends_on_history() && plan.transfers(&history) != transfers;
             let result = match result {
                 Err(AuthError::Submit(SubmitError::RefundRefused(_))) if is_outdated => continue,
+                // The other reasons are final, but a further capture can still make this refund fit.
+                Err(AuthError::Submit(SubmitError::RefundRefused(_))) if asked.has_open_hold => {
+                    return Err(not_refundable());
+                }
                 result => result?,
             };
             let outcome = refund_outcome(&history.records, &transfers, &result.results);

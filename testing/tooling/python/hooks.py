@@ -15,10 +15,11 @@ gc.set_threshold(100_000)
 REQUESTS = ["CreateTransaction", "Lookup", "NewAccount", "NewTransfer", "Posting", "QueryAccounts", "QueryTransfers"]
 REQUESTS += ["AccountDescription", "CreateRefund", "CreateReversal"]
 REQUESTS += ["AccountAmount", "CaptureTransaction", "RefundTransaction", "TransferAmount", "VoidTransaction"]
+REQUESTS += ["AdjustHold", "PostingInput", "SetOverdraft"]
 # In these, a field that is null counts as absent, even if it is unknown.
 NULLABLE = ["CreateRefund", "CreateReversal", "CreateTransaction", "DescribeAccount", "NewTransfer", "SearchAccounts"]
 NULLABLE += ["DescribeAccounts", "ExplainPolicy", "SetPaymentMapping"]
-NULLABLE += ["CaptureTransaction", "RefundTransaction", "VoidTransaction"]
+NULLABLE += ["AccountAmount", "AdjustHold", "CaptureTransaction", "PostingInput", "RefundTransaction", "VoidTransaction"]
 # In these, an empty query parameter counts as absent, as a form sends it.
 FORM_PATHS = ("/v1/events", "/v1/accounts/{id}/statement", "/v1/payment-files")
 DIGITS = "[0-9]"

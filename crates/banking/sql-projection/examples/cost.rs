@@ -1,7 +1,7 @@
 //! Measures the projection's CPU cost at a steady rate: `cargo run --release -p sql-projection --example cost
-//! [RATE] [SECONDS] [ACCOUNTS]`. A local journal grows by RATE transfers per second in blocks of 200, and a
+//! [RATE] [SECONDS] [ACCOUNTS] [PARTITION_S]`. A local journal grows by RATE transfers per second in blocks of 200, and a
 //! projector follows it into a private PostgreSQL. The program prints the CPU time of the projector thread
-//! and of all server processes.
+//! and of all server processes, and the lag after every ten seconds. With PARTITION_S, the server counts as a separate one.
 //!
 //! With `catch-up [TRANSFERS] [ACCOUNTS] [retention]`, it writes the journal first, at 100,000 transfers per second of ledger
 //! time. It then projects that journal row by row and by whole partitions of 40 seconds, and prints the cost of each.
@@ -37,7 +37,12 @@ fn main() {
             argument(3, 1_000_000),
             std::env::args().nth(4).is_some(),
         ),
-        _ => follow(argument(1, 20_000), argument(2, 30), argument(3, 10_000)),
+        _ => follow(
+            argument(1, 20_000),
+            argument(2, 30),
+            argument(3, 10_000),
+            Some(argument(4, 0)).filter(|it| *it > 0),
+        ),
     }
 }
 
@@ -76,12 +81,7 @@ fn catch_up(transfers: u64, accounts: u64, has_retention: bool) {
         // A past time at which a partition begins.
         let start_ns = 1_600_000_000_000_000_000;
         let mut writer = LoadGenerator::new(&path, accounts, Some(start_ns));
-        let blocks = ReaderSource(writer.journal.reader());
-        let source: Box<dyn BlockSource> = if is_separate {
-            Box::new(SeparateSource(blocks))
-        } else {
-            Box::new(blocks)
-        };
+        let source = open_source(writer.journal.reader(), is_separate);
         let mut projector = Projector::open(source, &target, Arc::default()).expect("the projector opens");
         let rows_max = ProjectorOptions::default().step_rows_max;
         while projector.step(rows_max).expect("the step succeeds").blocks > 0 {}
@@ -132,15 +132,22 @@ fn catch_up(transfers: u64, accounts: u64, has_retention: bool) {
     }
 }
 
-fn follow(rate: u64, seconds: u64, accounts: u64) {
-    let (servers, target) = start_server(None);
+fn open_source(reader: Arc<dyn journal::BlockReader>, is_separate: bool) -> Box<dyn BlockSource> {
+    match is_separate {
+        true => Box::new(SeparateSource(ReaderSource(reader))),
+        false => Box::new(ReaderSource(reader)),
+    }
+}
+
+fn follow(rate: u64, seconds: u64, accounts: u64, partition_s: Option<u64>) {
+    let (servers, target) = start_server(partition_s);
     let directory = tempfile::tempdir().expect("a temporary directory is created");
     let mut writer = LoadGenerator::new(directory.path(), accounts, None);
     let journal_reader = writer.journal.reader();
     let should_stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let projection = scope.spawn(|| {
-            let source = || Ok(Box::new(ReaderSource(journal_reader.clone())) as Box<dyn BlockSource>);
+            let source = || Ok(open_source(journal_reader.clone(), partition_s.is_some()));
             let wait = |time| {
                 std::thread::sleep(time);
                 !should_stop.load(Ordering::SeqCst)
@@ -162,7 +169,15 @@ fn follow(rate: u64, seconds: u64, accounts: u64) {
             projector_cpu_time_ms(),
             Instant::now(),
         );
-        writer.write_transfers_at_rate(rate, seconds);
+        let lag_sql = "select round(extract(epoch from now() - last_event_at)) from ledger.height";
+        for start in (0..seconds).step_by(10) {
+            writer.write_transfers_at_rate(rate, (seconds - start).min(10));
+            println!(
+                "after {:.0?}, the lag is {} s",
+                started.elapsed(),
+                servers.primary.sql(lag_sql)
+            );
+        }
         let (server_cpu_ms, projector_cpu_ms) = (
             server_cpu_time_ms(&servers) - server_cpu_ms,
             projector_cpu_time_ms() - projector_cpu_ms,

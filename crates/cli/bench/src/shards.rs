@@ -1,11 +1,12 @@
 //! Measures how throughput grows with shards, and the latency of a cross-shard transfer.
 //!
 //! Each shard is a process with the same CPU quota, which models separate hosts on one machine. The layouts take turns.
+//! Each run follows a warm-up, from whose rate it takes its size.
 
 use crate::cpu_quota::CpuQuota;
 use crate::histogram::{Latencies, Percentiles};
 use crate::stream::{self, ClosedLoop, LoadResult};
-use crate::target::{BenchServer, own_cpu_seconds};
+use crate::target::{BenchServer, own_cpu_seconds, thread_cpu_seconds};
 use crate::tls_overhead::median;
 use crate::traffic::{self, ACCOUNT_COUNT, AccountDistribution, IdOrder, ShardTraffic, TrafficGenerator};
 use crate::workloads::{self, BATCH_SIZE_MAX};
@@ -13,6 +14,7 @@ use crate::{BenchArgs, BenchReport, Machine, TlsMode};
 use anyhow::{Context, Result, ensure};
 use remote::admin_client::AdminClient;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -35,6 +37,9 @@ const REQUESTS: [(usize, usize); 2] = [(BATCH_SIZE_MAX, 2), (32, 64)];
 const CORES_SHARE: f64 = 0.6;
 /// A stream numbers its transfers in the 24 bits below the prefix.
 const TRANSFERS_PER_SHARD_MAX: u64 = 1 << 24;
+/// Shorter runs are dominated by page faults, and vary severalfold.
+const RUN_SECONDS: f64 = 10.0;
+const STREAMS: usize = 2;
 const LATENCY_SAMPLES: usize = 2_000;
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -105,6 +110,20 @@ impl ShardedLedger {
         [cpu_seconds, own_cpu_seconds(), disk_bytes as f64]
     }
 
+    /// The servers' CPU seconds by the name of the thread.
+    fn thread_usage(&self) -> BTreeMap<String, f64> {
+        let mut usage = BTreeMap::new();
+        for (name, seconds) in self
+            .servers
+            .iter()
+            .filter_map(BenchServer::process_id)
+            .flat_map(thread_cpu_seconds)
+        {
+            *usage.entry(name).or_default() += seconds;
+        }
+        usage
+    }
+
     fn traffic(
         &self,
         shard: usize,
@@ -129,10 +148,10 @@ impl ShardedLedger {
         }
     }
 
-    /// Sends batches to every shard until all are durable and indexed. Returns the transfers per second.
+    /// Sends batches to every shard until all are durable and indexed. Returns the transfers per second. Each `pass` has its own ids.
     async fn throughput(
         &self,
-        load: ClosedLoop,
+        (load, pass): (ClosedLoop, u64),
         cross_percent: u32,
         seed: u64,
         total: &mut LoadResult,
@@ -143,6 +162,7 @@ impl ShardedLedger {
                 server.endpoint().clone(),
                 self.traffic(shard, cross_percent, seed),
             );
+            let traffic = move |stream| traffic(stream + pass * STREAMS as u64);
             tasks.spawn(async move { stream::closed_loop(&endpoint, load, traffic, Arc::new(|_| {})).await });
         }
         let before = total.transfers;
@@ -193,7 +213,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     let per_shard = args.transfers.unwrap_or(200_000);
     ensure!(
         (10..=TRANSFERS_PER_SHARD_MAX).contains(&per_shard),
-        "--transfers: must be from 10 to {TRANSFERS_PER_SHARD_MAX}, the number for each shard"
+        "--transfers: must be from 10 to {TRANSFERS_PER_SHARD_MAX}, the number with which each shard warms up"
     );
     let machine = Machine::detect();
     let cores = (machine.cores as f64 * CORES_SHARE / SHARDS as f64).min(1.0);
@@ -202,32 +222,39 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         LoadResult::default(),
     );
     let (mut usage_per_transfer, mut resident_bytes) = ([0.0; 3], 0);
+    let mut thread_us = REQUESTS.map(|_| LAYOUTS.map(|_| BTreeMap::new()));
     let bar = workloads::progress_bar((ROUNDS * REQUESTS.len() * LAYOUTS.len()) as u64, "layouts");
     for turn in (0..REQUESTS.len()).cycle().take(ROUNDS * REQUESTS.len()) {
         let (batch_size, max_in_flight) = REQUESTS[turn];
-        for ((_, count, cross_percent), rates) in LAYOUTS.into_iter().zip(&mut rates[turn]) {
+        for (layout, (_, count, cross_percent)) in LAYOUTS.into_iter().enumerate() {
             let ledger = ShardedLedger::start(args, count).await?;
             let processes = ledger.servers.iter().filter_map(BenchServer::process_id);
             let _quotas = processes
                 .map(|id| CpuQuota::apply(id, cores))
                 .collect::<Result<Vec<_>>>()?;
-            let transfers = if cross_percent == 100 {
-                per_shard / 10
-            } else {
-                per_shard
-            };
-            let load = ClosedLoop {
-                streams: 2,
+            let warm_up = ClosedLoop {
+                streams: STREAMS,
                 max_in_flight,
                 batch_size,
-                transfers,
+                transfers: per_shard / if cross_percent == 100 { 10 } else { 1 },
             };
-            let before = ledger.usage();
-            rates.push(
+            let rate = ledger
+                .throughput((warm_up, 0), cross_percent, args.seed, &mut total)
+                .await?;
+            let transfers = ((rate * RUN_SECONDS / count as f64) as u64)
+                .clamp(warm_up.transfers, TRANSFERS_PER_SHARD_MAX);
+            let (before, threads_before) = (ledger.usage(), ledger.thread_usage());
+            let load = ClosedLoop { transfers, ..warm_up };
+            rates[turn][layout].push(
                 ledger
-                    .throughput(load, cross_percent, args.seed, &mut total)
+                    .throughput((load, 1), cross_percent, args.seed, &mut total)
                     .await?,
             );
+            for (name, seconds) in ledger.thread_usage() {
+                let used = seconds - threads_before.get(&name).unwrap_or(&0.0);
+                let us = used * 1e6 / (transfers * count as u64) as f64;
+                *thread_us[turn][layout].entry(name).or_insert(0.0) += us / ROUNDS as f64;
+            }
             if (turn, count, cross_percent) == (0, SHARDS, 0) {
                 let after = ledger.usage();
                 usage_per_transfer =
@@ -241,14 +268,22 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     let [local, across] = ShardedLedger::start(args, 2).await?.latencies(args.seed).await?;
     let rates = rates.map(|rates| rates.map(median));
     let mut extra = serde_json::Map::new();
-    for ((batch_size, _), rates) in REQUESTS.into_iter().zip(rates) {
-        for ((name, ..), rate) in LAYOUTS.into_iter().zip(rates) {
-            let figures = json!({ "transfers_per_second": rate.round(), "over_one_shard": rate / rates[0] });
+    for (((batch_size, _), rates), thread_us) in REQUESTS.into_iter().zip(rates).zip(thread_us) {
+        for (((name, ..), rate), threads) in LAYOUTS.into_iter().zip(rates).zip(thread_us) {
+            let threads = threads
+                .into_iter()
+                .map(|(name, us)| (name, (us * 100.0).round() / 100.0));
+            let figures = json!({
+                "transfers_per_second": rate.round(),
+                "over_one_shard": rate / rates[0],
+                "cpu_us_by_thread": BTreeMap::from_iter(threads.filter(|(_, us)| *us > 0.0)),
+            });
             extra.insert(format!("{name}_in_requests_of_{batch_size}"), figures);
         }
     }
     extra.extend([
         ("cores_per_shard".to_owned(), cores.into()),
+        ("refusals".to_owned(), json!(total.refusals)),
         ("local_p50_us".to_owned(), local.p50_us.into()),
         (
             "p50_over_local_p50".to_owned(),

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use connect::grpc;
 use connect::grpc::Channel;
 use proto::ledger_client::LedgerClient;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -54,6 +54,8 @@ pub struct LoadResult {
     pub resent_requests: u64,
     /// Attempts to replace a failed stream.
     pub reconnects: u64,
+    /// How many transfers were refused with each result, and how many requests with each message.
+    pub refusals: BTreeMap<String, u64>,
     /// A human-readable sample error.
     pub error_example: Option<String>,
 }
@@ -68,15 +70,14 @@ impl LoadResult {
                         self.errors += 1;
                         self.compliance_refusals +=
                             u64::from(result.refused_by == proto::Control::Compliance as i32);
-                        self.error_example
-                            .get_or_insert_with(|| format!("{:?}", result.result()));
+                        self.count_refusal(format!("{:?}", result.result()));
                     }
                 }
                 self.transfers += reply.results.len() as u64;
             }
             Some(Body::Failure(failure)) => {
                 self.errors += 1;
-                self.error_example.get_or_insert(failure.message);
+                self.count_refusal(failure.message);
             }
             other => bail!("unexpected response type: {other:?}"),
         }
@@ -84,6 +85,11 @@ impl LoadResult {
             self.latencies.record(due.elapsed());
         }
         Ok(())
+    }
+
+    fn count_refusal(&mut self, reason: String) {
+        self.error_example.get_or_insert_with(|| reason.clone());
+        *self.refusals.entry(reason).or_default() += 1;
     }
 
     /// Merges another result into this one.
@@ -94,6 +100,9 @@ impl LoadResult {
         self.resent_requests += other.resent_requests;
         self.reconnects += other.reconnects;
         self.compliance_refusals += other.compliance_refusals;
+        for (reason, count) in other.refusals {
+            *self.refusals.entry(reason).or_default() += count;
+        }
         if self.error_example.is_none() {
             self.error_example = other.error_example;
         }

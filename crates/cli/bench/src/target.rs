@@ -290,7 +290,24 @@ fn spawn_server(
 
 /// User and system CPU time of a process.
 pub fn cpu_seconds_of(process_id: u32) -> f64 {
-    let stat = std::fs::read_to_string(format!("/proc/{process_id}/stat")).unwrap_or_default();
+    cpu_seconds_in(&std::fs::read_to_string(format!("/proc/{process_id}/stat")).unwrap_or_default())
+}
+
+/// The name and the CPU time of each running thread of a process.
+pub fn thread_cpu_seconds(process_id: u32) -> Vec<(String, f64)> {
+    let tasks = std::fs::read_dir(format!("/proc/{process_id}/task"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let threads = tasks.filter_map(|task| {
+        let stat = std::fs::read_to_string(task.path().join("stat")).ok()?;
+        let (name, _) = stat.split_once('(')?.1.rsplit_once(')')?;
+        Some((name.to_owned(), cpu_seconds_in(&stat)))
+    });
+    threads.collect()
+}
+
+fn cpu_seconds_in(stat: &str) -> f64 {
     let after_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
     let ticks: f64 = after_name
         .split_whitespace()

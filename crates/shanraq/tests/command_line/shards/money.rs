@@ -172,7 +172,7 @@ async fn the_merged_feed_has_each_transfer_once_and_resumes_from_its_position() 
 
 #[test]
 #[ignore = "slow: runs the binary"]
-fn a_key_derives_ids_beside_a_hold_or_a_scheduled_debit_and_otherwise_on_the_first_shard() {
+fn a_key_derives_ids_beside_a_hold_or_a_scheduled_or_balancing_debit_and_otherwise_on_the_first_shard() {
     let node = Node::temporary();
     let ids = Ids::grow(&node);
     let holds =
@@ -208,6 +208,8 @@ fn a_key_derives_ids_beside_a_hold_or_a_scheduled_debit_and_otherwise_on_the_fir
     }
     assert_eq!(pay("order", &batch[4..])["code"], "API-0015");
     assert_eq!(node.get("/v1/accounts/1")["credits_posted"], "12");
-    let refusal = pay("sweep", &[with(plain, &json!({ "flags": ["balancing_debit"] }))]);
-    assert!(refusal["detail"].as_str().unwrap().contains("supply an id"));
+    let sweep = [with(plain, &json!({ "flags": ["balancing_debit"] }))];
+    for expected in ["created", "exists"] {
+        assert_eq!(pay("sweep", &sweep)["results"][0]["result"], expected);
+    }
 }

@@ -55,14 +55,21 @@ pub fn first_to_pay(transfers: &[Transfer], index: usize) -> Option<&Transfer> {
     first.filter(|it| !it.flags.contains(TransferFlags::VOID_PENDING_TRANSFER))
 }
 
-/// The renewals of a request that reserve more than their previous holds, each with its mark.
-pub fn increases(
+/// The holds of a request that continue others, each with its mark.
+pub(crate) fn renewals(
     request: &ledger::Events<Transfer>,
 ) -> impl Iterator<Item = (&Transfer, ledger::envelope::Renewal)> {
     request.metadata.iter().filter_map(|at| {
-        let mark = ledger::envelope::Renewal::of(Some(&at.sealed)).filter(|it| it.added.0 > 0)?;
+        let mark = ledger::envelope::Renewal::of(Some(&at.sealed))?;
         Some((request.events.get(at.index as usize)?, mark))
     })
+}
+
+/// The renewals that reserve more than their previous holds.
+pub fn increases(
+    request: &ledger::Events<Transfer>,
+) -> impl Iterator<Item = (&Transfer, ledger::envelope::Renewal)> {
+    renewals(request).filter(|(_, mark)| mark.added.0 > 0)
 }
 
 /// What a proposal records besides its content; see [`controls::NewProposal`].

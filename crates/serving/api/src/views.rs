@@ -364,8 +364,8 @@ pub fn transaction(id: u128, details: Filtered<auth::Payment>) -> Result<impl Se
         #[serde(skip_serializing_if = "Option::is_none")]
         metadata_withheld: Option<&'static str>,
     }
-    let totals = transaction_totals(details.totals());
-    let state = details.state();
+    let auth::PaymentSummary { state, totals } = details.summary();
+    let totals = transaction_totals(totals);
     let mut legs = Vec::from_iter(details.into_inner().legs.into_iter().map(|it| it.transfer));
     let postings = postings(&legs)?;
     // The transaction's metadata is stored with its first transfer, and shown only once.

@@ -185,7 +185,7 @@ impl<A: Archive> Sequencer<A> {
         let unpaid = TransferFlags::PENDING | TransferFlags::VOID_PENDING_TRANSFER;
         let (transfers, unpaid) = match effect {
             // The case would not block the renewal of a hold.
-            Effect::Transfers { chain, .. } if super::screening::renewals(chain).next().is_some() => {
+            Effect::Transfers { chain, .. } if crate::preconditions::renewals(chain).next().is_some() => {
                 (&chain.events[..], TransferFlags::PENDING)
             }
             Effect::Transfers { chain, .. } => (&chain.events[..], unpaid | TransferFlags::SCHEDULED),

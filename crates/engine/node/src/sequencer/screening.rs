@@ -2,11 +2,11 @@
 //! hits of one that was in the same block as the request itself.
 
 use super::Sequencer;
+use crate::preconditions::renewals;
 use crate::{NodeError, Screened, SubmitError, first_to_pay};
 use controls::compliance::{ComplianceAction, Finding, Target};
 use controls::contract::PersonalData;
 use controls::{Action, Content};
-use ledger::envelope::Renewal;
 use ledger::{AccountId, Archive, CommandBody, Events, TimestampNs, Transfer, TransferFlags, TransferId};
 use state::Command;
 
@@ -17,13 +17,6 @@ pub(super) struct Hits {
     pub payments: Vec<Finding>,
     /// Journaled directly after the request, which may create the accounts that they freeze.
     pub holders: Vec<Finding>,
-}
-
-/// The holds of a request that continue others.
-pub(super) fn renewals(request: &Events<Transfer>) -> impl Iterator<Item = &Transfer> {
-    let marked = request.metadata.iter();
-    let marked = marked.filter(|it| Renewal::of(Some(&it.sealed)).is_some());
-    marked.filter_map(|it| request.events.get(it.index as usize))
 }
 
 impl<A: Archive> Sequencer<A> {
@@ -41,8 +34,9 @@ impl<A: Archive> Sequencer<A> {
         let transfers = self.transfers_of(command);
         if let Some((request, _)) = transfers.filter(|(it, _)| self.awaits_rescreen(&it.events)) {
             let is_post = |it: &&Transfer| it.flags.contains(TransferFlags::POST_PENDING_TRANSFER);
+            let renewals = renewals(request).map(|(renewal, _)| renewal);
             // The rescreen would block the previous hold instead of its renewal.
-            for transfer in request.events.iter().filter(is_post).chain(renewals(request)) {
+            for transfer in request.events.iter().filter(is_post).chain(renewals) {
                 if self.is_unused(transfer.id)? {
                     return Ok(Err(SubmitError::ScreeningUnavailable));
                 }

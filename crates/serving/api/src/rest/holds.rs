@@ -15,7 +15,7 @@ use crate::service::state::ApiState;
 use api_types::transactions::{AdjustHold, CaptureTransaction, VoidTransaction};
 use api_types::transfers::Booking;
 use api_types::values::{Id, Metadata};
-use auth::{HoldChange, KeyScope, Permission, action};
+use auth::{HoldChange, Permission, action};
 use ledger::TransferId;
 
 const RELEASED: (u16, &str) = (201, "This request released the money.");
@@ -64,11 +64,7 @@ impl FollowUpCall<'_> {
         id: Option<Id>,
         metadata: Option<Metadata>,
     ) -> RestResult<Booking> {
-        let scope = match change {
-            HoldChange::Adjust { .. } => KeyScope::Adjust,
-            _ => KeyScope::CaptureOrVoid,
-        };
-        let follow_up = self.follow_up(scope, id, metadata).await?;
+        let follow_up = self.follow_up(change.key_scope(), id, metadata).await?;
         let (gateway, request) = (&self.state.gateway, self.call.auth_request());
         let result = match held {
             Held::Transaction => {

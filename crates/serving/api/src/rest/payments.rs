@@ -76,7 +76,7 @@ fn payment_view(payment: auth::Payment) -> Result<Payment<impl Serialize>, ApiEr
     let render =
         |rows: Vec<TransferDetails>| rows.into_iter().map(details_view).collect::<Result<Vec<_>, _>>();
     Ok(Payment {
-        state: payment.state().to_owned(),
+        state: payment.summary().state.to_owned(),
         legs: render(payment.legs)?,
         follow_ups: render(payment.follow_ups)?,
         booked_by: None,

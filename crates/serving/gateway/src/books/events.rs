@@ -337,12 +337,12 @@ impl Gateway {
         let stops_at = now + ORDER_TIME_MAX.min(request.deadline.saturating_duration_since(now) / 2);
         let (mut all, mut known) = (Vec::new(), KnownOrders::default());
         for mut event in events {
-            let (cursor, update) = match &event.subject {
-                EventSubject::Transfer(row) => (
-                    event.cursor,
-                    Box::pin(self.order_update(request, filter, row, &mut known)).await?,
-                ),
-                _ => (event.cursor, None),
+            let cursor = event.cursor;
+            let update = match &event.subject {
+                EventSubject::Transfer(row) => {
+                    Box::pin(self.order_update(request, filter, row, &mut known)).await?
+                }
+                _ => None,
             };
             let order_event = update.map(|update| {
                 *leg_count += update.legs.len();

@@ -3,7 +3,6 @@
 use super::follow_up::as_lookup;
 use super::hold_history::HoldHistory;
 use super::hold_plan::{HoldChain, HoldPlan};
-use super::idempotency::KeyScope;
 use super::{
     Filtered, FollowUp, HoldChange, HoldState, Payments, Portion, RequestKey, TransactionResult,
     TransferResults, Write,
@@ -228,11 +227,11 @@ impl Gateway {
 
     /// The markers of a key must not depend on what else has happened to the payment.
     fn key_of_hold_request(&self, asked: &HoldRequest<'_>) -> Result<Option<RequestKey>, AuthError> {
-        let (scope, kind, timeout) = match asked.change {
-            HoldChange::Adjust { timeout, .. } => (KeyScope::Adjust, u64::from(timeout.is_some()), *timeout),
-            change => (KeyScope::CaptureOrVoid, u64::from(change.is_final()), None),
+        let (kind, timeout) = match asked.change {
+            HoldChange::Adjust { timeout, .. } => (u64::from(timeout.is_some()), *timeout),
+            change => (u64::from(change.is_final()), None),
         };
-        let Some(mut key) = asked.follow_up.key(asked.request, scope) else {
+        let Some(mut key) = asked.follow_up.key(asked.request, asked.change.key_scope()) else {
             return Ok(None);
         };
         // Earlier releases marked a capture or a void by its chain, for holds that nothing else had touched.

@@ -1,14 +1,15 @@
 //! Builds the chain of a capture, a void or an adjustment from what remains of a payment's holds.
 
-use super::Portion;
 use super::hold_history::HoldHistory;
 use super::portions::{Share, divide, spread};
+use super::transactions::posting_totals;
+use super::{KeyScope, Portion};
 use crate::AuthError;
 use crate::authorizer::SECOND_NS;
 use foldhash::HashMap;
 use ledger::envelope::Renewal;
 use ledger::{
-    AccountId, Amount, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferFlags as Flags, TransferId,
+    Amount, EVENTS_PER_REQUEST_MAX, Side, TimestampNs, Transfer, TransferFlags as Flags, TransferId,
 };
 
 /// Every read of a payment follows all of its renewals.
@@ -31,6 +32,15 @@ pub enum HoldChange {
 }
 
 impl HoldChange {
+    /// The scope of its idempotency keys.
+    #[must_use]
+    pub fn key_scope(&self) -> KeyScope {
+        match self {
+            Self::Capture { .. } | Self::Void => KeyScope::CaptureOrVoid,
+            Self::Adjust { .. } => KeyScope::Adjust,
+        }
+    }
+
     /// Whether it leaves no hold open.
     pub(super) fn is_final(&self) -> bool {
         match self {
@@ -63,7 +73,7 @@ pub(super) struct HoldPlan<'a> {
     pub change: &'a HoldChange,
     /// As they were before the request was first booked.
     pub legs: &'a [HoldHistory],
-    /// Twice as many as there are legs.
+    /// One for each leg, or two if the change can renew holds.
     pub ids: &'a [TransferId],
     /// The transfers of an earlier attempt that was booked or waits for approval.
     pub earlier: &'a [Transfer],
@@ -85,7 +95,7 @@ impl HoldPlan<'_> {
         if let HoldChange::Adjust { added: Some(_), .. } = self.change {
             chain.new_totals = legs().map(|(leg, added)| new_total(leg, added)).collect();
         }
-        let totals = account_totals(&chain.new_totals);
+        let totals = posting_totals(&chain.new_totals);
         for (leg, amount) in legs().filter(|(leg, amount)| is_settled || is_affected(leg, *amount)) {
             let hold = &leg.latest().hold;
             let (posted, added) = match self.change {
@@ -101,12 +111,16 @@ impl HoldPlan<'_> {
                 .push(resolution(hold, id, is_post.then_some(posted)));
             let rest = hold.amount.0.saturating_sub(posted);
             if !self.change.is_final() && leg.is_open() && (rest > 0 || posted == 0) {
-                let total = |side| totals.get(&side).copied().filter(|_| added > 0).unwrap_or(0);
+                let total = |account, side| {
+                    let sum = totals.get(&(hold.ledger, account, side));
+                    sum.copied().filter(|_| added > 0).unwrap_or(0)
+                };
                 let mark = Renewal {
                     original: leg.first().id,
                     added: Amount(added),
                     total: Amount(
-                        total((hold.debit_account_id, true)).max(total((hold.credit_account_id, false))),
+                        total(hold.debit_account_id, Side::Debit)
+                            .max(total(hold.credit_account_id, Side::Credit)),
                     ),
                 };
                 let id = self.ids[chain.transfers.len()];
@@ -257,16 +271,4 @@ fn new_total(leg: &HoldHistory, added: u128) -> Transfer {
         amount: Amount(parts.fold(added, u128::saturating_add)),
         ..*leg.first()
     }
-}
-
-/// By account, and by whether it is debited.
-fn account_totals(legs: &[Transfer]) -> HashMap<(AccountId, bool), u128> {
-    let mut totals = HashMap::default();
-    for leg in legs {
-        for side in [(leg.debit_account_id, true), (leg.credit_account_id, false)] {
-            let total: &mut u128 = totals.entry(side).or_default();
-            *total = total.saturating_add(leg.amount.0);
-        }
-    }
-    totals
 }

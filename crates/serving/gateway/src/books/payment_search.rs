@@ -83,7 +83,11 @@ impl PaymentQuery {
 
     /// The transfer at which a payment is listed, if it matches. The scan reached it through `found_at`.
     fn anchor(&self, payment: &Payment, found_at: TransferId) -> Option<TransferId> {
-        if self.state.as_deref().is_some_and(|it| it != payment.state()) {
+        if self
+            .state
+            .as_deref()
+            .is_some_and(|it| it != payment.summary().state)
+        {
             return None;
         }
         let first_match = payment.transfers().find(|it| self.matches(it))?;

@@ -42,16 +42,10 @@ pub struct PaymentSummary {
 }
 
 impl Payment {
-    /// The totals of each ledger.
+    /// Its current state and totals.
     #[must_use]
-    pub fn totals(&self) -> BTreeMap<LedgerId, LedgerTotals> {
-        self.summary_at(TimestampNs(u64::MAX)).totals
-    }
-
-    /// The name of its current state in the API.
-    #[must_use]
-    pub fn state(&self) -> &'static str {
-        self.summary_at(TimestampNs(u64::MAX)).state
+    pub fn summary(&self) -> PaymentSummary {
+        self.summary_at(TimestampNs(u64::MAX))
     }
 
     pub(super) fn transfers(&self) -> impl Iterator<Item = &TransferDetails> {

@@ -13,6 +13,9 @@ use tooling::binary;
 use tooling::kernel::KernelTuning;
 use tooling::machine::Machine;
 
+/// Short enough that a run of five minutes spans many partitions.
+const PARTITION_SPAN: &str = "--partition-s=20";
+
 #[derive(clap::Args)]
 pub struct ClusterOptions {
     /// Alternate with a cluster of this `shanraq`. The measured binary generates the load for both.
@@ -30,6 +33,12 @@ pub struct ClusterOptions {
     /// Also alternate with this machine's own TCP and write-back settings, and with PostgreSQL's defaults.
     #[arg(long, requires = "cluster")]
     defaults: bool,
+    /// Instead, sustain `real-payments` with every control on. `--batch-transfers` sets their number.
+    #[arg(long, requires = "cluster", conflicts_with_all = ["operations", "defaults"])]
+    sustained: bool,
+    /// Further flags of the sustained load, such as `--variant overload`.
+    #[arg(last = true, requires = "sustained")]
+    load_arguments: Vec<String>,
     /// Use this `checks` binary instead of building it.
     #[arg(long, value_name = "BINARY", requires = "cluster")]
     checks: Option<PathBuf>,
@@ -133,6 +142,11 @@ pub fn run(options: &ClusterOptions, candidate: &Path, seed: u64, is_json: bool)
             command.arg(format!("--seed={seed}"));
             command.args(options.operations.then_some("--operations"));
             command.args((variant.tuning == Tuning::DefaultPostgres).then_some("--default-postgres"));
+            if options.sustained {
+                // Release 0.4.0 has no such setting.
+                command.args((variant.name == "candidate").then_some(PARTITION_SPAN));
+                command.args(["--sustained", "--"]).args(&options.load_arguments);
+            }
             variant.run(&mut command)?;
         }
     }

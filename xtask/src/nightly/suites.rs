@@ -20,6 +20,8 @@ pub enum Suite {
     Compare,
     /// Offer a cluster twice its capacity.
     Overload,
+    /// The same with real payments and every control on.
+    OverloadPayments,
     /// Run 200 seeds of the whole-bank test.
     Bank,
     /// Call every operation with its largest input from 64 callers, on a node with 2 GiB.
@@ -114,6 +116,7 @@ impl Suite {
             Self::Clusters => &[BINARY_TESTS, DEPLOYMENT, Under(&["crates/deployment/", "docs/runbooks/",
                 "docs/how-to/rotate-secrets.md", "docs/how-to/manage-data-keys.md"])],
             Self::Budget | Self::Compare => &[PERF],
+            Self::OverloadPayments => &[CHAOS, PERF],
             Self::Scale | Self::GuidedFuzz | Self::Aging | Self::Soak | Self::Upgrade | Self::Campaign | Self::Shards
             | Self::IdleAlerts | Self::Alerts | Self::Overload | Self::Regions | Self::RegionsTls | Self::RegionsLink => &[CHAOS],
             Self::Schemathesis | Self::Keycloak | Self::Systemd | Self::Logs => &[E2E],
@@ -137,6 +140,15 @@ impl Suite {
             Self::Budget => &["bench", "--budget"],
             Self::Compare => &["compare"],
             Self::Overload => &["overload"],
+            Self::OverloadPayments => &[
+                "bench",
+                "--cluster",
+                "--sustained",
+                "--rounds=1",
+                "--",
+                "--variant=overload",
+                "--seconds=120",
+            ],
             Self::Bank => &["bank"],
             Self::Resources => &["resources"],
             Self::Properties => &["properties"],

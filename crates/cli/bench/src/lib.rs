@@ -143,11 +143,15 @@ impl BenchArgs {
         TrafficGenerator::new(self.seed, stream, distribution, id_order).with_id_offset(self.id_offset)
     }
 
+    fn has_real_payments(&self) -> bool {
+        matches!(self.workload, Workload::RealPayments | Workload::ShardPayments)
+    }
+
     fn has_privacy(&self) -> bool {
-        self.privacy.map_or(
-            self.named_payments || self.workload == Workload::RealPayments,
-            |mode| mode == PrivacyMode::On,
-        )
+        self.privacy
+            .map_or(self.named_payments || self.has_real_payments(), |mode| {
+                mode == PrivacyMode::On
+            })
     }
 }
 
@@ -207,6 +211,8 @@ pub enum Workload {
     Engine,
     /// One shard against four, each with the same CPU quota, and the latency across shards. Requires root.
     Shards,
+    /// Like shards, with real payments, a quarter of them to random customers. `--transfers` counts those of each shard in each pass.
+    ShardPayments,
     /// Customers' payments with random ids. With `--address`, each run with a new seed adds to the same ledger.
     Payments,
     /// Payments with names, numbers and references, with every control on. With `--address`, it changes that ledger's
@@ -320,7 +326,7 @@ pub fn run(args: &BenchArgs) -> Result<bool> {
         supports_names || !args.overdrafts,
         "--overdrafts needs --workload batch or batch-random"
     );
-    let is_real = args.workload == Workload::RealPayments;
+    let is_real = args.has_real_payments();
     let own_flags = args.real_payments.flags();
     ensure!(
         is_real || own_flags.is_empty(),

@@ -3,17 +3,20 @@
 //! It counts only booked payments, and all time until monitoring, the index and the archive have caught up. The first half
 //! of the run warms the caches, and the second half is reported.
 
+mod overload;
 mod population;
+pub mod unary;
 
 pub use population::Population;
 
 use crate::stream::{self, ClosedLoop, LoadResult, OpenLoop};
+use crate::target::ServerEndpoint;
 use crate::traffic::{AccountDistribution, IdOrder};
 use crate::workloads::{BATCH_SIZE_MAX, Bench, progress_bar};
 use crate::{BenchArgs, BenchReport};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
-use population::{CLEARING_ACCOUNT, sanctions_list};
+use population::sanctions_list;
 use remote::admin_client::AdminClient;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -51,9 +54,35 @@ enum Variant {
     ListUpdate,
     /// In place of the second half, up to 10,000 payments are sent one at a time, in turns with bare transfers.
     Single,
+    /// In place of the second half, unary calls offer twice the measured capacity for `--seconds`.
+    Overload,
+    /// The payments have no text.
+    Bare,
 }
 
 impl RealPaymentArgs {
+    pub fn has_variant(&self) -> bool {
+        self.variant.is_some()
+    }
+
+    pub fn population(&self, customers: u64) -> Result<Population> {
+        let names = self
+            .names
+            .as_ref()
+            .map(std::fs::read_to_string)
+            .transpose()
+            .context("--names")?;
+        let population = Population::new(
+            customers,
+            self.variant == Some(Variant::NewNames),
+            names.as_deref(),
+        )?;
+        Ok(match self.variant {
+            Some(Variant::Bare) => population.without_text(),
+            _ => population,
+        })
+    }
+
     /// The flags as a command line states them, each after a space.
     pub fn flags(&self) -> String {
         let mut flags: String = self
@@ -71,23 +100,12 @@ impl RealPaymentArgs {
 
 pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     let options = &args.real_payments;
-    let names = options
-        .names
-        .as_ref()
-        .map(std::fs::read_to_string)
-        .transpose()
-        .context("--names")?;
-    let customers = args.accounts.unwrap_or(1_000_000);
-    let population = Arc::new(Population::new(
-        customers,
-        options.variant == Some(Variant::NewNames),
-        names.as_deref(),
-    )?);
+    let population = Arc::new(options.population(args.accounts.unwrap_or(1_000_000))?);
     let payments = args.transfers.unwrap_or(5_000_000);
     let mut bench = Bench::start(args).await?;
     let admin = bench.server.endpoint().admin_client()?;
-    open_accounts(&mut bench, customers).await?;
-    enable_controls(&admin, options, customers, payments)?;
+    open_accounts(bench.server.endpoint(), &population).await?;
+    enable_controls(&admin, options, &population, payments)?;
 
     let first_half = send(&bench, &population, 0, payments.div_ceil(2)).await?;
     catch_up(&mut bench, &admin).await?;
@@ -105,6 +123,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         Some(Variant::Single) => {
             send_singly(&mut bench, &population, payments.div_ceil(2).min(10_000)).await?
         }
+        Some(Variant::Overload) => overload::run(&mut bench, &population).await?,
         _ => send(&bench, &population, 1, payments.div_ceil(2)).await?,
     };
     let sent_after = bench.started_at.elapsed();
@@ -136,25 +155,15 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     bench.into_report(&outcome, elapsed)
 }
 
-/// Each customer owns one account.
-async fn open_accounts(bench: &mut Bench<'_>, customers: u64) -> Result<()> {
+pub async fn open_accounts(endpoint: &ServerEndpoint, population: &Population) -> Result<()> {
     use proto::CreateAccountResult::{Created, Exists};
-    let last = CLEARING_ACCOUNT + customers;
-    for first in (CLEARING_ACCOUNT..=last).step_by(BATCH_SIZE_MAX) {
-        let accounts = (first..=last).take(BATCH_SIZE_MAX).map(|id| {
-            let account = ledger::Account {
-                id: ledger::AccountId(id.into()),
-                user_data_128: (id - CLEARING_ACCOUNT).into(),
-                ledger: ledger::LedgerId(1),
-                code: ledger::Code(1),
-                ..ledger::Account::default()
-            };
-            wire::convert::account_to_wire(&account)
-        });
+    let mut client = stream::connect(endpoint).await?;
+    let mut accounts = population.accounts().peekable();
+    while accounts.peek().is_some() {
         let request = proto::CreateAccountsRequest {
-            accounts: accounts.collect(),
+            accounts: accounts.by_ref().take(BATCH_SIZE_MAX).collect(),
         };
-        let reply = bench.client.create_accounts(request).await?.into_inner();
+        let reply = client.create_accounts(request).await?.into_inner();
         ensure!(
             reply
                 .results
@@ -177,10 +186,10 @@ fn read_list(path: &Path) -> Result<Vec<u8>> {
     Ok(screening::read_list(&Vec::from_iter(files.iter().map(Vec::as_slice)))?.encode())
 }
 
-fn enable_controls(
+pub fn enable_controls(
     admin: &AdminClient,
     options: &RealPaymentArgs,
-    customers: u64,
+    population: &Population,
     payments: u64,
 ) -> Result<()> {
     let fields = Vec::from_iter((options.variant == Some(Variant::Remittance)).then_some("remittance"));
@@ -197,10 +206,10 @@ fn enable_controls(
     }
     crate::control_overhead::wait_for_rescreen(admin)?;
     let rules = json!({
-        "exempt_accounts": [CLEARING_ACCOUNT.to_string()],
+        "exempt_accounts": Vec::from_iter(population.clearing_accounts().map(|id| id.to_string())),
         "structuring": { "thresholds": [{ "ledger": 1, "amount": "1000000" }] },
         "max_payments": (2 * payments).clamp(1_000_000, 100_000_000),
-        "max_accounts": (2 * payments + customers).clamp(1_000_000, 100_000_000),
+        "max_accounts": (2 * payments + population.customers).clamp(1_000_000, 100_000_000),
     });
     admin.put("/v1/aml/rules", &json!({ "enabled": true, "rules": rules }))?;
     Ok(())
@@ -296,30 +305,51 @@ fn metric(metrics: &str, name: &str) -> Option<f64> {
 /// Waits until the background work has covered everything that was sent, and returns the server's metrics.
 async fn catch_up(bench: &mut Bench<'_>, admin: &AdminClient) -> Result<String> {
     let sent_at = Instant::now();
-    let height = bench
-        .client
-        .status(proto::StatusRequest {})
-        .await?
-        .into_inner()
-        .height;
     bench.wait_until_indexed().await?;
     // A server's process metrics read the vDSO, which Valgrind has unmapped.
     if bench.server.instructions().is_some() {
         wait_until_idle(bench).await;
         return Ok(String::new());
     }
-    loop {
-        let (waited, metrics) = (sent_at.elapsed(), String::from_utf8(admin.download("/metrics")?)?);
-        let lag_s =
-            metric(&metrics, "shanraq_aml_lag_seconds").context("the server reports no monitoring")?;
+    wait_for_controls(admin, sent_at).await
+}
+
+/// Waits until monitoring has covered what was sent by `sent_at`, and the archive the journal. Returns the server's metrics.
+pub async fn wait_for_controls(admin: &AdminClient, sent_at: Instant) -> Result<String> {
+    wait_for_archive(admin).await?;
+    poll_metrics(admin, "monitoring", |asked_at, metrics| {
         // The lag is rounded down to whole seconds.
-        let is_monitored = lag_s + 1.0 <= waited.as_secs_f64();
-        if is_monitored && metric(&metrics, "shanraq_archive_height").is_none_or(|it| it >= height as f64) {
+        metric(metrics, "shanraq_aml_lag_seconds")
+            .is_some_and(|lag_s| lag_s + 1.0 <= (asked_at - sent_at).as_secs_f64())
+    })
+    .await
+}
+
+pub async fn wait_for_archive(admin: &AdminClient) -> Result<()> {
+    let status = admin.get("/status")?;
+    let height: f64 = status["height"]
+        .as_str()
+        .context("the server reports no height")?
+        .parse()?;
+    let is_archived =
+        |_, metrics: &str| metric(metrics, "shanraq_archive_height").is_none_or(|it| it >= height);
+    poll_metrics(admin, "the archive", is_archived).await.map(drop)
+}
+
+async fn poll_metrics(
+    admin: &AdminClient,
+    subject: &str,
+    has_caught_up: impl Fn(Instant, &str) -> bool,
+) -> Result<String> {
+    let started = Instant::now();
+    loop {
+        let (asked_at, metrics) = (Instant::now(), String::from_utf8(admin.download("/metrics")?)?);
+        if has_caught_up(asked_at, &metrics) {
             return Ok(metrics);
         }
         ensure!(
-            waited < CATCH_UP_TIMEOUT,
-            "monitoring or the archive did not catch up within 30 minutes"
+            started.elapsed() < CATCH_UP_TIMEOUT,
+            "{subject} did not catch up within 30 minutes"
         );
         tokio::time::sleep(Duration::from_millis(200)).await;
     }

@@ -98,13 +98,7 @@ impl BenchServer {
                 process: None,
             });
         }
-        let directory = match &args.directory {
-            Some(parent) => tempfile::Builder::new()
-                .prefix("shanraq-bench-")
-                .tempdir_in(parent),
-            None => tempfile::Builder::new().prefix("shanraq-bench-").tempdir(),
-        };
-        let directory = directory.context("cannot make a temporary directory")?;
+        let directory = data_directory(args)?;
         let mut config = args.config.clone();
         let (mut tls, mut token, mut certificates) = (Tls::Off, Token::None, None);
         if args.tls == TlsMode::On {
@@ -165,6 +159,49 @@ impl BenchServer {
             tls_overhead::apply_policies(&server.endpoint)?;
         }
         Ok(server)
+    }
+
+    /// Starts another shard of this server's ledger, with its keys, certificate and controls. This server's configuration must
+    /// have an empty table `[shard]`.
+    pub fn start_shard(&self, args: &BenchArgs, number: usize, listen: &str) -> Result<Self> {
+        let first = self.process.as_ref().context("the server is external")?;
+        let first_config = first.config.as_ref().context("the server has no configuration")?;
+        let tables = format!(
+            "[shard]\nnumber = {number}\nfirst = [{:?}]\n[node]\nkey_file = {:?}",
+            self.endpoint.address,
+            first.directory.path().join("keys")
+        );
+        // The paths of the certificates are relative to the file.
+        let config = tempfile::NamedTempFile::new_in(first_config.parent().unwrap_or(Path::new(".")))?;
+        std::fs::write(
+            &config,
+            std::fs::read_to_string(first_config)?.replace("[shard]", &tables),
+        )?;
+        let directory = data_directory(args)?;
+        let (child, listening) = spawn_server(
+            Command::new(&first.binary),
+            listen,
+            directory.path(),
+            Some(config.path()),
+            first.key_store.as_ref(),
+            Stdio::inherit(),
+        )?;
+        Ok(Self {
+            endpoint: ServerEndpoint {
+                address: listening.address,
+                ..self.endpoint.clone()
+            },
+            process: Some(ServerProcess {
+                binary: first.binary.clone(),
+                child,
+                directory,
+                config: None,
+                certificates: None,
+                _monitoring: None,
+                key_store: None,
+                instructions: None,
+            }),
+        })
     }
 
     pub fn endpoint(&self) -> &ServerEndpoint {
@@ -239,6 +276,14 @@ impl BenchServer {
             .as_ref()
             .map(|process| process.directory.path().to_owned())
     }
+}
+
+fn data_directory(args: &BenchArgs) -> Result<TempDir> {
+    let parent = args.directory.clone().unwrap_or_else(std::env::temp_dir);
+    let directory = tempfile::Builder::new()
+        .prefix("shanraq-bench-")
+        .tempdir_in(parent);
+    directory.context("cannot make a temporary directory")
 }
 
 impl Drop for ServerProcess {

@@ -136,7 +136,7 @@ impl TrafficGenerator {
         if let Some(population) = &self.population {
             return proto::Transfer {
                 id,
-                id_high,
+                id_high: population.place_id(id_high),
                 ..population.payment(self.rng.random())
             };
         }

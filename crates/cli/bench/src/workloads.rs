@@ -41,6 +41,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         Workload::Reads => crate::reads::run(args).await,
         Workload::FinancialReports => crate::financial_reports::run(args).await,
         Workload::Shards => crate::shards::run(args).await,
+        Workload::ShardPayments => crate::shards::payments::run(args).await,
         Workload::Payments => crate::payments::run(args).await,
         Workload::RealPayments => crate::real_payments::run(args).await,
         Workload::Engine => {

@@ -30,6 +30,7 @@ impl Cut {
             let holds_its_intent = pair[1].command.kinds() == [controls::contract::ChangeKind::AuditIntents]
                 && pair[1].timestamp.0 == pair[0].last_event_timestamp().0 + 1;
             holds_its_intent
+                || matches!(&pair[1].command, journal::Command::Shard(step) if matches!(**step, shards::Command::EndOfPart(_)))
                 || node::is_marker_command(&pair[1].command)
                 || pair[1].timestamp <= pair[0].last_event_timestamp()
         };

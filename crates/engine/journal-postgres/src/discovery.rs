@@ -4,8 +4,11 @@
 use crate::connection::{classify_error, drain_messages, fetch_scalar};
 use crate::{ConnectOptions, PostgresError, Session, login};
 use connect::postgres::{OpenError, TargetSession, open};
+use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt as _};
+use std::error::Error as _;
 use std::future::poll_fn;
+use std::io;
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
@@ -172,6 +175,24 @@ async fn connect_to(
         }),
         Err(OpenError::Silent(_)) => Err(timeout_error(host)),
     }
+}
+
+/// Whether every host accepts or refuses a session itself. No primary can then be hidden from this process alone.
+pub(crate) fn is_every_host_answering(options: &ConnectOptions) -> bool {
+    let is_refusal = |error: &tokio_postgres::Error| {
+        let io_error = error.source().and_then(|it| it.downcast_ref::<io::Error>());
+        error.as_db_error().is_some()
+            || io_error.is_some_and(|it| it.kind() == io::ErrorKind::ConnectionRefused)
+    };
+    let attempts = options.hosts.iter().map(async |host| {
+        match open(options, host, options.connect_timeout(), TargetSession::Any).await {
+            Ok(_) => true,
+            Err(OpenError::Refused(error)) => is_refusal(&error),
+            Err(OpenError::Silent(_)) => false,
+        }
+    });
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.is_ok_and(|it| !it.block_on(join_all(attempts)).contains(&false))
 }
 
 fn timeout_error((name, port): &(String, u16)) -> PostgresError {

@@ -61,6 +61,22 @@ fn append_resumes_on_the_promoted_standby() {
 
 #[test]
 #[ignore = "needs PostgreSQL"]
+fn append_outwaits_its_timeout_while_every_server_answers() {
+    let mut fixture = Fixture::start(1);
+    let mut writer = start_writer(&fixture);
+    writer.journal.resume_appends_within(Duration::ZERO);
+    fixture.servers.primary.stop(StopMode::Fast);
+    let append = std::thread::spawn(move || append_across_the_failover(&mut writer));
+    // Only a search that has outlived the timeout keeps its session and polls the standby.
+    let polls = "select count(*) from pg_stat_activity where query like 'select current_setting(%' \
+        and query_start > backend_start + interval '0.5 s'";
+    harness::wait::eventually(|| fixture.servers.standbys[0].sql(polls) == "1");
+    fixture.servers.primary.start();
+    append.join().unwrap();
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
 fn block_that_survived_is_final_only_when_a_standby_has_it() {
     let mut fixture = Fixture::start(1);
     let mut writer = start_writer(&fixture);

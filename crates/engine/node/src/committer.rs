@@ -1,5 +1,5 @@
 //! Makes blocks durable and then releases their replies. With a local journal that has space, the sequencer's
-//! thread commits blocks of at most [`INLINE_EVENTS_MAX`] events itself, because a thread switch would cost
+//! thread commits small blocks itself, because a thread switch would cost
 //! more than it saves.
 
 use crate::NodeError;
@@ -18,6 +18,8 @@ use std::time::{Duration, Instant};
 /// The sequencer commits blocks with up to this many events itself. Applying the next events concurrently
 /// would save less time than the thread switch costs.
 const INLINE_EVENTS_MAX: usize = 256;
+/// The same limit in bytes. A step of the cross-shard protocol counts as one event, but can hold thousands of legs.
+const INLINE_BYTES_MAX: usize = 64 << 10;
 /// How long to wait before retrying an append to a full journal.
 const JOURNAL_FULL_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -60,7 +62,9 @@ impl Committer {
         mut batch: Batch,
         shared: &SharedState,
     ) -> Result<Option<Batch>, NodeError> {
-        if batch.draft.event_count() as usize > self.inline_events_max || shared.inbox.is_storage_full() {
+        let is_large = batch.draft.event_count() as usize > self.inline_events_max
+            || batch.draft.body_bytes() > INLINE_BYTES_MAX;
+        if is_large || shared.inbox.is_storage_full() {
             return Ok(Some(batch));
         }
         let started = Instant::now();

@@ -165,16 +165,7 @@ impl<Read> Inbox<Read> {
                 retry_after: Duration::from_secs(1),
             });
         }
-        let queued = self.loads.total();
-        let exceeds_share = self.limits.is_full_for(queued, events)
-            && !self
-                .limits
-                .is_within_fair_share(queued, self.loads.share_load(share), events);
-        if exceeds_share || self.loads.is_backlogged(share) {
-            return Err(SubmitError::Overloaded {
-                retry_after: self.limits.overload_retry_delay(),
-            });
-        }
+        self.require_room(share, events)?;
         self.loads.add(share, events);
         state.arrivals.writes.push_back(QueuedWrite {
             share,
@@ -185,6 +176,21 @@ impl<Read> Inbox<Read> {
         });
         self.notify(state);
         Ok(pending_reply)
+    }
+
+    /// Fails if the queue is too full or too slow for another write of this share.
+    pub fn require_room(&self, share: Share, events: usize) -> Result<(), SubmitError> {
+        let queued = self.loads.total();
+        let exceeds_share = self.limits.is_full_for(queued, events)
+            && !self
+                .limits
+                .is_within_fair_share(queued, self.loads.share_load(share), events);
+        if exceeds_share || self.loads.is_backlogged(share) {
+            return Err(SubmitError::Overloaded {
+                retry_after: self.limits.overload_retry_delay(),
+            });
+        }
+        Ok(())
     }
 
     /// Enqueues a read. Returns it if the queue is full or the node is shutting down.

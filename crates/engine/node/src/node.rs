@@ -606,6 +606,20 @@ impl Node {
         self.inner.shared.last_append_at.get()
     }
 
+    /// Whether new writes are rejected because a block has waited too long for a remote journal.
+    #[must_use]
+    pub fn is_journal_unresponsive(&self) -> bool {
+        self.inner.shared.journal_is_unresponsive()
+    }
+
+    /// Checks that the write queue has room, so that a caller need not prepare a request that would be rejected.
+    ///
+    /// # Errors
+    /// [`SubmitError::Overloaded`].
+    pub fn require_room(&self, share: Share, events: usize) -> Result<(), SubmitError> {
+        self.inner.shared.inbox.require_room(share, events)
+    }
+
     /// Whether the node is shutting down and rejects new requests.
     #[must_use]
     pub fn is_stopping(&self) -> bool {

@@ -31,6 +31,8 @@ pub struct Preconditions {
     pub screened: Option<Screened>,
     /// An encoded audit record, or nothing. This node's shard journals it before it acknowledges the request.
     pub audit_intent: Vec<u8>,
+    /// Set if other shards get further parts of the same request.
+    pub part_of: Option<shards::RequestId>,
 }
 
 /// The result of screening a request.

@@ -338,11 +338,13 @@ impl<A: Archive> Sequencer<A> {
             };
             return self.begin_across_shards(now, write, hits.payments, marker);
         }
+        let part_of = preconditions.as_ref().and_then(|it| it.part_of);
         self.record_hits(now, hits.payments)?;
         if route == Route::Pinned {
             let (attempt, response) = self.apply_pinned(now, &command)?;
             self.record_hits(now, hits.holders)?;
             self.record_marker(now, marker.filter(|_| idempotency::consumes_key(&response)))?;
+            self.mark_part(now, part_of)?;
             self.reply_when_finished(attempt, reply, response);
             return Ok(());
         }
@@ -350,6 +352,7 @@ impl<A: Archive> Sequencer<A> {
         self.record_hits(now, hits.holders)?;
         let response = response.expect("a client's command has a reply");
         self.record_marker(now, marker.filter(|_| idempotency::consumes_key(&response)))?;
+        self.mark_part(now, part_of)?;
         self.open_block.replies.push((reply, response));
         Ok(())
     }

@@ -65,7 +65,7 @@ impl Shards {
             Command::Acknowledge(receipt) => self
                 .check_address(receipt.from, receipt.to)
                 .and_then(|()| self.channel(receipt.from).check_receipt(receipt)),
-            Command::Tick | Command::Unpin(_) | Command::Resume(_) => Ok(()),
+            Command::Tick | Command::Unpin(_) | Command::Resume(_) | Command::EndOfPart(_) => Ok(()),
             Command::Pin(accounts) => refuse_if(
                 accounts.len() > crate::PINNED_ACCOUNTS_MAX,
                 Refusal::NotAcrossShards,
@@ -234,8 +234,7 @@ impl Shards {
         let Some(prefix) = prefix else { return Ok(()) };
         self.placement.with_shard(prefix)?;
         // A claimed id could be stored after the caller's search has passed it.
-        let ids = TransferId(prefix.id(0))..=TransferId(prefix.id(u128::MAX));
-        refuse_if(self.claims.range(ids).next().is_some(), Refusal::Busy)
+        refuse_if(self.claims.iter().any(|id| prefix.contains(id.0)), Refusal::Busy)
     }
 
     fn check_address(&self, from: ShardId, to: ShardId) -> Result<(), Refusal> {
@@ -246,7 +245,7 @@ impl Shards {
         let peer = envelope.from;
         self.check_address(peer, envelope.to)?;
         self.channel(peer).check_envelope(envelope)?;
-        let is_expected = match &envelope.message {
+        let is_expected = match &*envelope.message {
             Message::Prepare { attempt, share } | Message::PrepareReplayed { attempt, share, .. } => {
                 !self.prepared.contains_key(&(peer, *attempt))
                     && share.legs.iter().all(|leg| is_portable(&leg.transfer))

@@ -58,6 +58,15 @@ impl Step<'_> {
         entry.new_accounts.extend(&outcome.new_accounts);
     }
 
+    /// Like [`Self::absorb`], but moves the rows instead of copying them if they are the entry's first.
+    fn absorb_rows_of(&mut self, outcome: &mut Outcome) {
+        if self.effects.outcome.rows.is_empty() {
+            self.effects.outcome.rows = std::mem::take(&mut outcome.rows);
+            self.effects.outcome.row_metadata = std::mem::take(&mut outcome.row_metadata);
+        }
+        self.absorb(outcome);
+    }
+
     fn run_ledger(&mut self, guard: &mut impl Guard, body: CommandBody) -> Result<Outcome, Fault> {
         let outcome = run(self.ledger, self.archive, guard, ActorId(0), body)?;
         self.absorb(&outcome);
@@ -96,8 +105,8 @@ impl Step<'_> {
         let ids: Vec<_> = transfers.events.iter().map(|transfer| transfer.id).collect();
         let mut guard = OverdraftsOnly(|account| self.controls.highest_overdraft(account));
         let body = CommandBody::CreateTransfers(transfers);
-        let outcome = run(self.ledger, self.archive, &mut guard, ActorId(0), body)?;
-        self.absorb(&outcome);
+        let mut outcome = run(self.ledger, self.archive, &mut guard, ActorId(0), body)?;
+        self.absorb_rows_of(&mut outcome);
         match first_failure(&outcome.transfers) {
             None => Ok(outcome.transfers),
             Some((index, result)) => Err(Fault::UnexpectedResult {

@@ -7,9 +7,10 @@
 
 use crate::codec::{Codec, enum_codec, struct_codec};
 use crate::message::Message;
-use crate::{Refusal, ShardId};
+use crate::{DecodeError, Refusal, ShardId, fnv};
 use ledger::TimestampNs;
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 /// The end of a sequence of messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,9 +36,49 @@ pub struct Envelope {
     previous_hash: u128,
     /// How many messages the receiver had acknowledged at this transmission. Not covered by the hash.
     acknowledged: u64,
-    pub(crate) message: Message,
+    pub(crate) message: Arc<Message>,
+    hash_check: HashCheck,
 }
-struct_codec! { Envelope { from, to, position, sent_at, previous_hash, acknowledged, message } }
+
+/// Whether an envelope's hash was verified when it was received. It is neither encoded nor compared.
+#[derive(Clone, Copy, Debug, Default, Eq)]
+struct HashCheck {
+    has_passed: bool,
+}
+
+impl PartialEq for HashCheck {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Codec for Envelope {
+    fn write(&self, out: &mut Vec<u8>) {
+        (self.from, self.to).write(out);
+        (self.position, self.sent_at).write(out);
+        (self.previous_hash, self.acknowledged).write(out);
+        self.message.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
+        Self::read_with_encoded_message(input).map(|(envelope, _)| envelope)
+    }
+}
+
+/// An envelope whose hash is verified while it is decoded, which spares the sequencer that work.
+pub struct ReceivedEnvelope(pub Envelope);
+
+impl Codec for ReceivedEnvelope {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
+        let (mut envelope, message) = Envelope::read_with_encoded_message(input)?;
+        envelope.hash_check.has_passed = envelope.hash_with(message) == envelope.position.hash;
+        Ok(Self(envelope))
+    }
+}
 
 impl Envelope {
     /// Roughly how many bytes the message takes, for limiting the size of a transmission.
@@ -45,7 +86,7 @@ impl Envelope {
     pub fn approximate_bytes(&self) -> usize {
         const ITEM_BYTES: usize = 200;
         ITEM_BYTES
-            + match &self.message {
+            + match &*self.message {
                 Message::Prepare { share, .. }
                 | Message::PrepareReplayed { share, .. }
                 | Message::Apply { share, .. } => {
@@ -65,18 +106,36 @@ impl Envelope {
             }
     }
 
-    /// FNV-1a with 128 bits.
+    fn read_with_encoded_message<'a>(input: &mut &'a [u8]) -> Result<(Self, &'a [u8]), DecodeError> {
+        let (from, to) = Codec::read(input)?;
+        let (position, sent_at) = Codec::read(input)?;
+        let (previous_hash, acknowledged) = Codec::read(input)?;
+        let rest = *input;
+        let envelope = Self {
+            from,
+            to,
+            position,
+            sent_at,
+            previous_hash,
+            acknowledged,
+            message: Codec::read(input)?,
+            hash_check: HashCheck::default(),
+        };
+        Ok((envelope, &rest[..rest.len() - input.len()]))
+    }
+
     fn compute_hash(&self) -> u128 {
-        const OFFSET_BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
-        const PRIME: u128 = (1 << 88) + 0x13b;
-        let mut bytes = Vec::new();
-        self.previous_hash.write(&mut bytes);
-        (self.from, self.to).write(&mut bytes);
-        (self.position.number, self.sent_at).write(&mut bytes);
-        self.message.write(&mut bytes);
-        bytes.iter().fold(OFFSET_BASIS, |hash, byte| {
-            (hash ^ u128::from(*byte)).wrapping_mul(PRIME)
-        })
+        let mut message = Vec::new();
+        self.message.write(&mut message);
+        self.hash_with(&message)
+    }
+
+    fn hash_with(&self, encoded_message: &[u8]) -> u128 {
+        let mut header = Vec::with_capacity(size_of::<Self>());
+        self.previous_hash.write(&mut header);
+        (self.from, self.to).write(&mut header);
+        (self.position.number, self.sent_at).write(&mut header);
+        fnv::hash(&[&header, encoded_message])
     }
 }
 
@@ -150,7 +209,8 @@ impl Channel {
             sent_at,
             previous_hash: previous.hash,
             acknowledged: 0,
-            message,
+            message: Arc::new(message),
+            hash_check: HashCheck::default(),
         };
         envelope.position.hash = envelope.compute_hash();
         self.outbox.push_back(envelope);
@@ -169,7 +229,7 @@ impl Channel {
 
     pub(crate) fn check_envelope(&self, envelope: &Envelope) -> Result<(), Refusal> {
         let Position { number, hash } = envelope.position;
-        if hash != envelope.compute_hash() {
+        if !envelope.hash_check.has_passed && hash != envelope.compute_hash() {
             return Err(ChannelFault::Damaged(envelope.from).into());
         }
         let diverged = Err(ChannelFault::Diverged(envelope.from).into());

@@ -8,6 +8,7 @@ mod ledger_types;
 
 use ledger::EncryptedMetadata;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 /// Why bytes could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -177,6 +178,16 @@ impl<A: Codec, B: Codec> Codec for (A, B) {
     }
 }
 
+impl<T: Codec> Codec for Arc<T> {
+    fn write(&self, out: &mut Vec<u8>) {
+        T::write(self, out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
+        T::read(input).map(Self::new)
+    }
+}
+
 fn write_count(count: usize, out: &mut Vec<u8>) {
     u32::try_from(count)
         .expect("a collection has fewer than 2^32 items")
@@ -184,6 +195,7 @@ fn write_count(count: usize, out: &mut Vec<u8>) {
 }
 
 fn write_items<'a, T: Codec + 'a>(items: impl ExactSizeIterator<Item = &'a T>, out: &mut Vec<u8>) {
+    out.reserve(items.len() * size_of::<T>());
     write_count(items.len(), out);
     items.for_each(|item| item.write(out));
 }
@@ -194,8 +206,9 @@ impl<T: Codec> Codec for Vec<T> {
     }
 
     fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
-        let mut items = Self::new();
-        for _ in 0..u32::read(input)? {
+        let count = u32::read(input)? as usize;
+        let mut items = Self::with_capacity(count.min(2 * input.len() / size_of::<T>().max(1)));
+        for _ in 0..count {
             items.push(T::read(input)?);
         }
         Ok(items)
@@ -228,6 +241,7 @@ impl<T: Codec + Ord> Codec for BTreeSet<T> {
 
 impl<K: Codec + Ord, V: Codec> Codec for BTreeMap<K, V> {
     fn write(&self, out: &mut Vec<u8>) {
+        out.reserve(self.len() * size_of::<(K, V)>());
         write_count(self.len(), out);
         for (key, value) in self {
             key.write(out);

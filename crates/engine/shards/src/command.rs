@@ -83,6 +83,11 @@ struct_codec! { Conditions { missing_accounts, screening_revision, refused } }
 pub struct AttemptId(pub TimestampNs);
 struct_codec! { AttemptId { 0 } }
 
+/// Identifies one submission of a request that is journaled in several parts. A retry has another id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct RequestId(pub u128);
+struct_codec! { RequestId { 0 } }
+
 /// A journaled command of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
@@ -109,6 +114,8 @@ pub enum Command {
     Unpin(AttemptId),
     /// Changes nothing. Tells a restore that the next entries continue the request that starts with this id.
     Resume(TransferId),
+    /// Changes nothing. Tells a restore that the ledger command or [`Command::Begin`] before it is a part of this request.
+    EndOfPart(RequestId),
 }
 enum_codec! {
     Command {
@@ -123,6 +130,7 @@ enum_codec! {
         9 => Pin(accounts),
         10 => Unpin(attempt),
         11 => Resume(first_id),
+        12 => EndOfPart(request),
     }
 }
 
@@ -132,8 +140,9 @@ impl Command {
     pub fn first_rules_version(&self) -> u32 {
         match self {
             Self::Pin(_) | Self::Unpin(_) | Self::Resume(_) => crate::PINS_SINCE,
+            Self::EndOfPart(_) => crate::PART_MARKS_SINCE,
             // The other messages about a pin follow this one.
-            Self::Deliver(envelope) if matches!(envelope.message, Message::Pin { .. }) => crate::PINS_SINCE,
+            Self::Deliver(envelope) if matches!(*envelope.message, Message::Pin { .. }) => crate::PINS_SINCE,
             _ => ledger::SHARDS_SINCE,
         }
     }
@@ -147,11 +156,8 @@ impl Command {
     /// What a peer has sent with [`crate::Shards::send_payload`], if this command delivers that.
     #[must_use]
     pub fn payload(&self) -> Option<&[u8]> {
-        match self {
-            Self::Deliver(Envelope {
-                message: Message::Payload(bytes),
-                ..
-            }) => Some(bytes),
+        match self.delivered_message()? {
+            Message::Payload(bytes) => Some(bytes),
             _ => None,
         }
     }
@@ -159,11 +165,15 @@ impl Command {
     /// The placement that this command delivers from shard 0, if any.
     #[must_use]
     pub fn placement(&self) -> Option<&crate::Placement> {
+        match self.delivered_message()? {
+            Message::Placement(placement) => Some(placement),
+            _ => None,
+        }
+    }
+
+    fn delivered_message(&self) -> Option<&Message> {
         match self {
-            Self::Deliver(Envelope {
-                message: Message::Placement(placement),
-                ..
-            }) => Some(placement),
+            Self::Deliver(envelope) => Some(&envelope.message),
             _ => None,
         }
     }
@@ -194,7 +204,7 @@ impl StepRecord {
     #[must_use]
     pub fn new(step: &Command, outcome: &Outcome) -> Self {
         let may_decide = match step {
-            Command::Deliver(envelope) => matches!(envelope.message, Message::Vote { .. }),
+            Command::Deliver(envelope) => matches!(*envelope.message, Message::Vote { .. }),
             other => matches!(other, Command::Begin(_)),
         };
         let booked = outcome

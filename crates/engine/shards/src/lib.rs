@@ -12,7 +12,7 @@
 //!    [`Refusal::NeedsProtocol`] counts as passing if [`Shards::coverage`] finds the command covered.
 //! 3. No envelope, receipt, answer or refusal leaves the shard before the entries that it reflects are final.
 //!
-//! This crate must not perform I/O, read clocks or draw randomness.
+//! This crate must not perform I/O, read clocks or let randomness affect a result.
 
 #![deny(missing_docs)]
 
@@ -24,6 +24,7 @@ mod command;
 mod controls;
 mod coordinator;
 mod coverage;
+mod fnv;
 mod machine;
 mod message;
 mod participant;
@@ -33,10 +34,11 @@ mod routing;
 mod snapshot;
 
 pub use admission::accounts_of;
-pub use channel::{ChannelFault, Envelope, Position, Receipt};
+pub use channel::{ChannelFault, Envelope, Position, Receipt, ReceivedEnvelope};
 pub use codec::DecodeError;
 pub use command::{
-    Answer, AttemptId, Chain, Command, Conditions, Decision, Effects, Fault, Origin, Refusal, StepRecord,
+    Answer, AttemptId, Chain, Command, Conditions, Decision, Effects, Fault, Origin, Refusal, RequestId,
+    StepRecord,
 };
 pub use controls::{Controls, NoControls, Restrictions, Scope};
 pub use coverage::{Coverage, PinView};
@@ -52,6 +54,9 @@ use ledger::Amount;
 
 /// The rules version that adds pins, and keeps the order of requests across shards.
 pub const PINS_SINCE: u32 = 9;
+
+/// The rules version that adds [`Command::EndOfPart`].
+pub const PART_MARKS_SINCE: u32 = 10;
 
 /// The most accounts in one [`Command::Pin`]. Their mirrors must fit the timestamps of one step.
 pub const PINNED_ACCOUNTS_MAX: usize = 2 * ledger::EVENTS_PER_REQUEST_MAX;

@@ -29,8 +29,8 @@ pub struct Shards {
     pub(crate) finishing: BTreeMap<AttemptId, Finishing>,
     /// By coordinator.
     pub(crate) prepared: BTreeMap<(ShardId, AttemptId), Prepared>,
-    /// The ids of `voting` and `finishing`.
-    pub(crate) claims: BTreeSet<TransferId>,
+    /// The ids of `voting` and `finishing`. No result may depend on their order.
+    pub(crate) claims: foldhash::HashSet<TransferId>,
     /// How many entries of `prepared` involve each account.
     pub(crate) pins: BTreeMap<AccountId, u32>,
     pub(crate) request_pins: Pins,
@@ -80,7 +80,7 @@ impl Shards {
             voting: BTreeMap::new(),
             finishing: BTreeMap::new(),
             prepared: BTreeMap::new(),
-            claims: BTreeSet::new(),
+            claims: Default::default(),
             pins: BTreeMap::new(),
             request_pins: Pins::default(),
         })
@@ -89,7 +89,7 @@ impl Shards {
     /// The initial state of the shard to which shard 0 has sent this first message, or `None` for any other message.
     #[must_use]
     pub fn from_first_message(envelope: &Envelope) -> Option<Self> {
-        match (&envelope.message, envelope.from, envelope.position.number) {
+        match (&*envelope.message, envelope.from, envelope.position.number) {
             (Message::Placement(placement), ShardId::FIRST, 1) => Self::new(envelope.to, placement.clone()),
             _ => None,
         }
@@ -322,7 +322,7 @@ impl Step<'_> {
             }
             Command::Pin(accounts) => self.request_pins(accounts),
             Command::Unpin(attempt) => self.end_pins(*attempt),
-            Command::Resume(_) => {}
+            Command::Resume(_) | Command::EndOfPart(_) => {}
             Command::Start(internal) => {
                 self.state.placement = Placement::new(*internal);
                 self.state.reserved_prefix = None;
@@ -343,7 +343,7 @@ impl Step<'_> {
         let (peer, timestamp) = (envelope.from, self.timestamp());
         let channel = self.state.channels.entry(peer).or_default();
         channel.receive(envelope.position, timestamp);
-        match &envelope.message {
+        match &*envelope.message {
             Message::Prepare { attempt, share } => self.prepare(peer, *attempt, share)?,
             Message::PrepareReplayed { attempt, share, at } => {
                 self.controls.admit_as_replayed(*at);

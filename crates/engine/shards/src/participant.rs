@@ -10,7 +10,7 @@ use crate::controls::ParticipantGuard;
 use crate::machine::Step;
 use crate::message::{LegTotals, Message, Objection, Share, Vote};
 use crate::routing::resolves_hold;
-use crate::{AttemptId, Fault, ShardId, Shards};
+use crate::{AttemptId, Fault, ShardId, Shards, accounts_of};
 use ledger::{
     Account, AccountFlags, AccountId, Amount, Balances, EventMetadata, Events, LedgerId, TimestampNs,
     Transfer, TransferFlags, TransferId, TransferReply,
@@ -209,13 +209,13 @@ impl Step<'_> {
     ) -> Result<(), Fault> {
         // The commit proves that both accounts of every leg exist, in the leg's ledger.
         let new_legs = share.legs.iter().filter(|leg| !resolves_hold(&leg.transfer));
-        let mirrors = new_legs.flat_map(|leg| {
-            [leg.transfer.debit_account_id, leg.transfer.credit_account_id]
-                .map(|id| (id, leg.transfer.ledger))
-        });
+        let accounts =
+            new_legs.flat_map(|leg| accounts_of(&leg.transfer).map(|id| (id, leg.transfer.ledger)));
+        let mirrors: Vec<_> = accounts.filter(|(id, _)| !self.state.owns(id.0)).collect();
         self.open_accounts(mirrors, AccountFlags::empty())?;
         let replies = self.book(copies(share))?;
-        let own = |account, totals| share.accounts.contains(&account).then_some(totals);
+        let listed: foldhash::HashSet<_> = share.accounts.iter().collect();
+        let own = |account, totals| listed.contains(&account).then_some(totals);
         let totals = share.legs.iter().zip(replies).map(|(leg, reply)| LegTotals {
             index: leg.index,
             debit: own(leg.transfer.debit_account_id, reply.debit),
@@ -249,7 +249,7 @@ impl Step<'_> {
 
 /// The legs as a participant stores them: a closed chain, whose holds expire only when their home shard says so.
 fn copies(share: &Share) -> Events<Transfer> {
-    let mut copies = Events::default();
+    let mut copies = without_metadata(Vec::with_capacity(share.legs.len()));
     for (index, leg) in (0..).zip(&share.legs) {
         copies.events.push(Transfer {
             timeout: 0,

@@ -8,12 +8,13 @@ use crate::coordinator::Finishing;
 use crate::machine::Step;
 use crate::message::{Leg, Message, Share};
 use crate::routing::{is_portable, named_ids, resolves_hold};
-use crate::{AMOUNT_MAX, Answer, AttemptId, Fault, ShardId, Shards, VOTE_TIMEOUT_NS};
+use crate::{AMOUNT_MAX, Answer, AttemptId, Fault, ShardId, Shards, VOTE_TIMEOUT_NS, accounts_of};
 use ledger::{
-    AccountFlags, AccountId, Balances, Ledger, LedgerId, Outcome, RowKind, TimestampNs, Transfer,
+    AccountFlags, AccountId, ActorId, Balances, Ledger, LedgerId, Outcome, RowKind, TimestampNs, Transfer,
     TransferFlags as Flags, TransferId,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// An account below this total can take more than 2^47 transfers of [`AMOUNT_MAX`].
 const TOTAL_MAX: u128 = 1 << 120;
@@ -35,7 +36,7 @@ impl Grant {
 }
 
 /// An owner's answer. `None` is an account that does not exist. Ids that the shard does not own are left out.
-pub(crate) type Grants = BTreeMap<AccountId, Option<Grant>>;
+pub(crate) type Grants = Arc<BTreeMap<AccountId, Option<Grant>>>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Pins {
@@ -121,14 +122,21 @@ impl Shards {
 
     /// Whether a peer may send these legs.
     pub(crate) fn expects_booking(&self, home: ShardId, share: &Share) -> bool {
-        let is_pinned = |id: &AccountId| self.request_pins.on(*id).any(|(holder, _)| holder == home);
+        let of_home = self
+            .request_pins
+            .granted
+            .range((home, AttemptId::MIN)..=(home, AttemptId::MAX));
+        let is_pinned = |id: &AccountId| {
+            let mut grants = of_home.clone().filter_map(|(_, grants)| *grants.get(id)?);
+            grants.any(|it| it.is_pinned())
+        };
         share.accounts.iter().all(is_pinned) && share.legs.iter().all(|leg| is_portable(&leg.transfer))
     }
 
     /// Sends the peers their legs of a ledger command, and claims the ids of those chains until they are booked.
     pub(crate) fn send_booked(&mut self, ledger: &Ledger, outcome: &Outcome) {
-        let mut shares = BTreeMap::<ShardId, Share>::new();
-        let mut claims = BTreeSet::new();
+        let mut legs_by_peer = BTreeMap::<ShardId, Vec<Leg>>::new();
+        let mut claims = Vec::new();
         let mut next_row = 0;
         for chain in outcome
             .rows
@@ -145,37 +153,38 @@ impl Shards {
                         continue;
                     };
                     crosses = true;
-                    let share = shares.entry(peer).or_default();
-                    share.accounts.insert(account);
-                    if share
-                        .legs
-                        .last()
-                        .is_none_or(|leg| leg.transfer.id != row.transfer.id)
-                    {
-                        share.legs.push(leg_of(outcome, number));
+                    let legs = legs_by_peer.entry(peer).or_default();
+                    if legs.last().is_none_or(|leg| leg.transfer.id != row.transfer.id) {
+                        legs.push(leg_of(outcome, number));
                     }
                 }
             }
             if crosses {
                 let ids = booked.flat_map(|(_, row)| named_ids(std::slice::from_ref(&row.transfer)));
                 claims.extend(ids.map(TransferId));
-                for last in shares.values_mut().filter_map(|it| it.legs.last_mut()) {
+                for last in legs_by_peer.values_mut().filter_map(|it| it.last_mut()) {
                     last.transfer.flags.remove(Flags::LINKED);
                 }
             }
         }
-        if shares.is_empty() {
+        if legs_by_peer.is_empty() {
             return;
         }
         let attempt = AttemptId(outcome.timestamp);
         self.claims.extend(&claims);
         let finishing = Finishing {
-            claims,
-            waiting: shares.keys().copied().collect(),
+            claims: claims.into_iter().collect(),
+            waiting: legs_by_peer.keys().copied().collect(),
             answer: Answer::Applied(Vec::new()),
         };
         self.finishing.insert(attempt, finishing);
-        for (peer, share) in shares {
+        for (peer, legs) in legs_by_peer {
+            let accounts = legs.iter().flat_map(|leg| accounts_of(&leg.transfer));
+            let share = Share {
+                actor: ActorId::default(),
+                accounts: accounts.filter(|id| self.peer_of(*id) == Some(peer)).collect(),
+                legs,
+            };
             self.send(ledger, peer, Message::Apply { attempt, share });
         }
     }
@@ -202,15 +211,16 @@ fn leg_of(outcome: &Outcome, row: u32) -> Leg {
 impl Step<'_> {
     pub(crate) fn request_pins(&mut self, accounts: &BTreeSet<AccountId>) {
         let attempt = AttemptId(self.timestamp());
-        let mut by_peer = BTreeMap::<ShardId, BTreeSet<AccountId>>::new();
+        let mut by_peer = BTreeMap::<ShardId, Vec<AccountId>>::new();
         for account in accounts {
             if let Some(peer) = self.state.peer_of(*account) {
-                by_peer.entry(peer).or_default().insert(*account);
+                by_peer.entry(peer).or_default().push(*account);
             }
         }
         let answers = by_peer.keys().map(|peer| (*peer, None)).collect();
         self.state.request_pins.requested.insert(attempt, answers);
         for (peer, accounts) in by_peer {
+            let accounts = accounts.into_iter().collect();
             self.send(peer, Message::Pin { attempt, accounts });
         }
     }
@@ -226,7 +236,7 @@ impl Step<'_> {
             })
         };
         let owned = accounts.iter().filter(|id| self.state.owns(id.0));
-        let grants: Grants = owned.map(|id| (*id, grant(*id))).collect();
+        let grants: Grants = Arc::new(owned.map(|id| (*id, grant(*id))).collect());
         self.state
             .request_pins
             .granted

@@ -44,6 +44,7 @@ fn shard_kind(step: &shards::Command) -> ChangeKind {
         | Step::Pin(_)
         | Step::Unpin(_)
         | Step::Resume(_)
+        | Step::EndOfPart(_)
         | Step::ReservePrefix(_)
         | Step::Start(_) => ChangeKind::ShardStep,
     }

@@ -26,6 +26,7 @@ use crate::service::shard_network::ShardNetwork;
 use crate::service::stages::{self, Stage};
 use crate::service::state::{ApiServices, ApiState};
 use crate::service::workers::Workers;
+use crate::service::write_admission::WriteAdmission;
 use crate::service::writer_wait::WriterWait;
 use crate::service::{audit_tasks, shard_peer};
 use crate::{grpc, rest};
@@ -190,6 +191,7 @@ async fn run(
         on_write_timeout: || stages::record_until_now(Stage::Unanswered),
     };
     let state = ApiState(Arc::new(ApiServices {
+        write_admission: WriteAdmission::new(),
         gateway: Arc::new(Gateway::new(
             node,
             api.operations.actions(),

@@ -37,6 +37,11 @@ impl AbuseGuard {
         })
     }
 
+    /// The caller's share of the write queue.
+    pub(crate) fn share_of(&self, caller: &Caller) -> Share {
+        Share::from_hash(self.client_hash(caller))
+    }
+
     /// Records that the caller submits this many events, and returns its share of the write queue.
     pub(crate) fn record_write(&self, caller: &Caller, event_count: usize) -> Share {
         let client = self.client_hash(caller);

@@ -123,6 +123,22 @@ impl Gateway {
         self.node.is_stopping()
     }
 
+    /// See [`Node::is_journal_unresponsive`].
+    #[must_use]
+    pub fn is_journal_unresponsive(&self) -> bool {
+        self.node.is_journal_unresponsive()
+    }
+
+    /// Returns the caller's share of the write queue, if that has room for this many events.
+    ///
+    /// # Errors
+    /// The node is overloaded.
+    pub fn require_room(&self, caller: &Caller, events: usize) -> Result<node::Share, AuthError> {
+        let share = self.abuse.share_of(caller);
+        self.node.require_room(share, events)?;
+        Ok(share)
+    }
+
     /// See [`Node::can_write`].
     #[must_use]
     pub fn can_write(&self) -> bool {

@@ -4,6 +4,8 @@
 
 mod cpu;
 mod operations;
+mod probe;
+mod sustained;
 
 use anyhow::{Context, Result, ensure};
 use cpu::CpuMeter;
@@ -31,7 +33,7 @@ pub struct Options {
     /// The release binary whose `shanraq bench` generates the load.
     #[arg(long, value_name = "BINARY")]
     load: PathBuf,
-    /// Number of transfers in `batch-random`.
+    /// Number of transfers in `batch-random`, or in the sustained load.
     #[arg(long, default_value_t = 1_000_000)]
     transfers: u64,
     /// Seed for the load.
@@ -43,35 +45,27 @@ pub struct Options {
     /// Replace the rendered PostgreSQL tuning with PostgreSQL's defaults.
     #[arg(long)]
     default_postgres: bool,
+    /// Instead, sustain `real-payments` with every control on and the SQL tables on a separate server.
+    #[arg(long, conflicts_with_all = ["operations", "default_postgres"])]
+    sustained: bool,
+    /// The span of that server's partitions. Release 0.4.0 has no such setting.
+    #[arg(long, requires = "sustained")]
+    partition_s: Option<u32>,
+    /// Further flags of the sustained load, such as `--variant overload`.
+    #[arg(last = true, requires = "sustained")]
+    load_arguments: Vec<String>,
 }
 
 pub fn run(options: &Options) -> Result<()> {
+    if options.sustained {
+        return sustained::run(options);
+    }
     let mut cluster = Cluster::start(&["--tls"], |_| ());
-    let local = LocalCluster::open(cluster.path())?;
     if options.default_postgres {
+        let local = LocalCluster::open(cluster.path())?;
         restart_with_postgres_defaults(&mut cluster, &local)?;
     }
-    let address = *local_cluster::api_addresses(&local)
-        .first()
-        .context("the cluster has no load balancer")?;
-    let ca_file = local.operator_files().join("authorities.pem");
-    let anonymous = Client::new(&address.to_string()).with_ca_file(&ca_file);
-    let init = format!(
-        "access init --print --key-file {}/ledger-keys",
-        local.secrets_dir().display()
-    );
-    let admin = anonymous.with_key(&anonymous.run_ok(&init).stdout);
-    ensure!(
-        admin.call("GET", "/v1/audit", &Value::Null)["enabled"] == true,
-        "the audit trail is off"
-    );
-    let bench = ClusterBench {
-        options,
-        cluster,
-        local,
-        admin,
-        ca_file,
-    };
+    let bench = ClusterBench::attach(options, cluster)?;
     // The first load creates the accounts.
     bench.load("rest", 64, &[])?;
     std::thread::sleep(SETTLING_TIME);
@@ -84,9 +78,7 @@ pub fn run(options: &Options) -> Result<()> {
     std::thread::sleep(WINDOW);
     report["idle_cpu_percent_of_a_core"] = json!(meter.read(100.0 / meter.started.elapsed().as_secs_f64()));
     let result = bench.measure_loads(&status, &mut report);
-    let end = bench.cluster.status();
-    let changed = |field: &str| u8::from(!end[field].is_null() && end[field] != status[field]);
-    report["disturbances"] = json!({ "new_epoch": changed("epoch"), "new_primary": changed("primary") });
+    bench.add_disturbances(&status, &mut report);
     // A failed run still reports the sections that it finished.
     println!("{report}");
     result
@@ -106,7 +98,42 @@ struct Projection {
     lag_seconds: f64,
 }
 
-impl ClusterBench<'_> {
+impl<'a> ClusterBench<'a> {
+    /// Turns authentication and the audit trail on.
+    fn attach(options: &'a Options, cluster: Cluster) -> Result<Self> {
+        let local = LocalCluster::open(cluster.path())?;
+        let address = *local_cluster::api_addresses(&local)
+            .first()
+            .context("the cluster has no load balancer")?;
+        let ca_file = local.operator_files().join("authorities.pem");
+        let anonymous = Client::new(&address.to_string()).with_ca_file(&ca_file);
+        let init = format!(
+            "access init --print --key-file {}/ledger-keys",
+            local.secrets_dir().display()
+        );
+        let admin = anonymous.with_key(&anonymous.run_ok(&init).stdout);
+        ensure!(
+            admin.call("GET", "/v1/audit", &Value::Null)["enabled"] == true,
+            "the audit trail is off"
+        );
+        Ok(Self {
+            options,
+            cluster,
+            local,
+            admin,
+            ca_file,
+        })
+    }
+
+    /// Returns whether the writer or the primary has changed since `status`.
+    fn add_disturbances(&self, status: &Value, report: &mut Value) -> bool {
+        let end = self.cluster.status();
+        let [epoch, primary] =
+            ["epoch", "primary"].map(|field| !end[field].is_null() && end[field] != status[field]);
+        report["disturbances"] = json!({ "new_epoch": u8::from(epoch), "new_primary": u8::from(primary) });
+        epoch || primary
+    }
+
     fn measure_loads(&self, status: &Value, report: &mut Value) -> Result<()> {
         self.measure_singles(status, report)?;
         let booked_rows = self.measure_batches(status, report)?;
@@ -194,10 +221,10 @@ impl ClusterBench<'_> {
         Ok(())
     }
 
-    /// Runs a workload through HAProxy. It fails unless every transfer is booked.
-    fn load(&self, workload: &str, transfers: u64, arguments: &[&str]) -> Result<Value> {
+    fn load_command(&self, workload: &str, transfers: u64) -> Result<Command> {
         eprintln!("{workload}: {transfers} transfers");
-        let output = Command::new(&self.options.load)
+        let mut command = Command::new(&self.options.load);
+        command
             .args([
                 "bench",
                 "--json",
@@ -212,10 +239,14 @@ impl ClusterBench<'_> {
             .arg(&self.ca_file)
             .arg("--key-file")
             .arg(self.admin.key_file().context("the client has no key")?)
-            .args(arguments)
-            .stderr(Stdio::inherit())
-            .output()
-            .context("--load: cannot run the binary")?;
+            .stderr(Stdio::inherit());
+        Ok(command)
+    }
+
+    /// Runs a workload through HAProxy. It fails unless every transfer is booked.
+    fn load(&self, workload: &str, transfers: u64, arguments: &[&str]) -> Result<Value> {
+        let output = self.load_command(workload, transfers)?.args(arguments).output();
+        let output = output.context("--load: cannot run the binary")?;
         ensure!(
             output.status.success(),
             "{workload} failed: {}",

@@ -4,6 +4,7 @@ mod adoption;
 mod external;
 mod gitops;
 mod lifecycle;
+mod overload;
 mod pods;
 mod previous_release;
 mod provisioner;
@@ -56,6 +57,8 @@ pub enum Scenario {
     Cards,
     /// Scale the readers through a load ramp.
     Ramp,
+    /// Offer twice the capacity in real payments.
+    Overload,
     /// Upgrade the previous release in place, and then to PostgreSQL 17. Needs --old.
     PreviousRelease,
     /// The same as `cargo xtask reference`. It runs only when it is named.
@@ -104,6 +107,7 @@ pub fn run(
         Scenario::Adoption => adoption::run(&release),
         Scenario::External => external::run(&release),
         Scenario::Cards => pods::tokenize_a_card(&release),
+        Scenario::Overload => overload::run(&release),
         Scenario::Ramp => pods::follow_a_ramp(&release),
         Scenario::PreviousRelease => {
             previous_release::run(&release, old_binary.context("--old is required")?)

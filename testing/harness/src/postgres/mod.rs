@@ -48,6 +48,9 @@ impl Default for Options {
     }
 }
 
+/// The password of the logins that [`Servers::create_projection_databases`] creates.
+pub const PROJECTION_PASSWORD: &str = "only for tests";
+
 /// A primary and its standbys. All are stopped when this is dropped.
 pub struct Servers {
     /// The initial primary.
@@ -91,6 +94,20 @@ impl Servers {
             );
         }
         servers
+    }
+
+    /// Sets up a separate server for the SQL projection as the manual says, with the logins `shanraq_owner` and `projector`.
+    pub fn create_projection_databases(&self, databases: &[&str]) {
+        let _ = self.primary.sql(&format!(
+            "create role shanraq_owner login password '{PROJECTION_PASSWORD}'; create role shanraq_projection_reader; \
+             create role shanraq_projection in role shanraq_projection_reader; \
+             create role projector login password '{PROJECTION_PASSWORD}' in role shanraq_projection"
+        ));
+        for database in databases {
+            let _ = self
+                .primary
+                .sql(&format!("create database {database} owner shanraq_owner"));
+        }
     }
 
     fn start_primary(options: &Options, root: &Path, password: &str, settings: &[String]) -> Server {

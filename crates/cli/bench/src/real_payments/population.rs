@@ -9,6 +9,7 @@ use wire::v1 as proto;
 
 /// The customers' accounts follow it.
 pub const CLEARING_ACCOUNT: u64 = 1;
+const FIRST_CUSTOMER: u64 = CLEARING_ACCOUNT + 1;
 const BUSINESSES: u64 = 10_000;
 const COMMON_SURNAMES: u64 = 20_000;
 // The first number of each kind of party. Customers have the numbers of their accounts.
@@ -25,6 +26,12 @@ pub struct Population {
     has_text: bool,
     given_names: Vec<SmolStr>,
     surnames: Vec<SmolStr>,
+    /// The high half of each shard's first id. The customers take turns among them.
+    shard_bases: Vec<u64>,
+    /// The shard whose customers' payments are generated.
+    home: u64,
+    /// Whether a quarter of the payments go to a random customer of any shard.
+    has_internal_payments: bool,
 }
 
 fn invented_surname(choices: &mut Choices, syllables: usize) -> String {
@@ -99,7 +106,54 @@ impl Population {
             has_text: true,
             given_names,
             surnames,
+            shard_bases: vec![0],
+            home: 0,
+            has_internal_payments: false,
         })
+    }
+
+    /// The payments of one shard's customers, a quarter of them to random customers. Each shard has a clearing account.
+    pub fn on_shard(&self, shard_bases: &[u64], home: usize) -> Self {
+        Self {
+            shard_bases: shard_bases.to_vec(),
+            home: home as u64,
+            has_internal_payments: true,
+            ..self.clone()
+        }
+    }
+
+    fn base_of(&self, customer: u64) -> u64 {
+        self.shard_bases[(customer - FIRST_CUSTOMER) as usize % self.shard_bases.len()]
+    }
+
+    /// Moves the high half of an id to the home shard.
+    pub fn place_id(&self, id_high: u64) -> u64 {
+        match self.shard_bases[self.home as usize] {
+            0 => id_high,
+            base => base | id_high & 0xFF_FFFF,
+        }
+    }
+
+    /// The clearing accounts, and one account for each customer, who is its owner.
+    pub fn accounts(&self) -> impl Iterator<Item = proto::Account> {
+        let account = |id_high: u64, id: u64| {
+            wire::convert::account_to_wire(&ledger::Account {
+                id: ledger::AccountId(u128::from(id_high) << 64 | u128::from(id)),
+                user_data_128: (id - CLEARING_ACCOUNT).into(),
+                ..crate::traffic::ledger_account(id)
+            })
+        };
+        let clearing = self
+            .shard_bases
+            .iter()
+            .map(move |base| account(*base, CLEARING_ACCOUNT));
+        let customers = FIRST_CUSTOMER..FIRST_CUSTOMER + self.customers;
+        clearing.chain(customers.map(move |id| account(self.base_of(id), id)))
+    }
+
+    pub fn clearing_accounts(&self) -> impl Iterator<Item = u128> {
+        let bases = self.shard_bases.iter();
+        bases.map(|base| u128::from(*base) << 64 | u128::from(CLEARING_ACCOUNT))
     }
 
     /// The same payments as bare transfers.
@@ -110,7 +164,7 @@ impl Population {
         }
     }
 
-    fn name(&self, party: u64) -> String {
+    pub fn name(&self, party: u64) -> String {
         let mut choices = Choices(party);
         let [given, middle, common] = [&self.given_names, &self.given_names, &self.surnames]
             .map(|words| &words[choices.below(words.len() as u64) as usize]);
@@ -126,12 +180,18 @@ impl Population {
         }
     }
 
-    /// A payment between a customer and another bank, without an id.
+    /// A payment of a customer, without an id.
     pub fn payment(&self, seed: u64) -> proto::Transfer {
         let mut choices = Choices(seed);
-        let customer = CLEARING_ACCOUNT + 1 + choices.below(self.customers);
+        let shards = self.shard_bases.len() as u64;
+        let customer = FIRST_CUSTOMER + choices.below(self.customers / shards) * shards + self.home;
+        let is_internal = self.has_internal_payments && choices.below(4) == 0;
         let new_party = FIRST_NEW_PARTY + choices.below(FIRST_NEW_PARTY);
         let counterparty = match choices.below(5) {
+            _ if is_internal => {
+                let distance = 1 + choices.below(self.customers - 1);
+                FIRST_CUSTOMER + (customer - FIRST_CUSTOMER + distance) % self.customers
+            }
             _ if self.has_only_new_names => new_party,
             // A uniform exponent gives Zipf's distribution.
             0..2 => FIRST_BUSINESS + (BUSINESSES as f64).powf(choices.below(1_000_000) as f64 / 1e6) as u64,
@@ -140,6 +200,7 @@ impl Population {
         };
         // A counterparty only pays or is only paid, because the money would otherwise move in cycles.
         let ([own, other], [debit_account_id, credit_account_id]) = match counterparty.is_multiple_of(2) {
+            _ if is_internal => (["debtor", "creditor"], [customer, counterparty]),
             true => (["debtor", "creditor"], [customer, CLEARING_ACCOUNT]),
             false => (["creditor", "debtor"], [CLEARING_ACCOUNT, customer]),
         };
@@ -167,7 +228,9 @@ impl Population {
         ].concat();
         proto::Transfer {
             debit_account_id,
+            debit_account_id_high: self.base_of(customer),
             credit_account_id,
+            credit_account_id_high: self.base_of(if is_internal { counterparty } else { customer }),
             amount: 100 + choices.below(200_000),
             ledger: 1,
             code: 1,

@@ -1,8 +1,8 @@
 //! The requests that one shard journaled around a restore target.
 //!
-//! A request on whose chains other shards vote takes several entries, and the journal does not mark its end. The sequencer
-//! starts its chains at consecutive timestamps, so such a run of one sender's entries counts as one request. A run that
-//! follows a `Resume` step belongs to the request that the step names.
+//! A request takes several entries if its chains have different home shards, or if other shards vote on them. From rules
+//! version 10, an `EndOfPart` step names the request of each. Before, a run of one sender's entries at consecutive
+//! timestamps counts as one request, and a run that follows a `Resume` step belongs to the request that the step names.
 
 use super::point::creates_transfer;
 use anyhow::Result;
@@ -10,11 +10,11 @@ use archive::Chain;
 use controls::contract::ChangeKind;
 use journal::{BlockReader as _, Command, Entry};
 use ledger::{ActorId, CommandBody, Height, TimestampNs, TransferId};
-use shards::{ShardId, VOTE_TIMEOUT_NS};
+use shards::{PART_MARKS_SINCE, RequestId, ShardId, VOTE_TIMEOUT_NS};
 use std::collections::HashMap;
 
 /// How far an outline reaches on each side of the target. A running shard decides or aborts an attempt within this time.
-const WINDOW_NS: u64 = 2 * VOTE_TIMEOUT_NS;
+pub(super) const WINDOW_NS: u64 = 2 * VOTE_TIMEOUT_NS;
 
 /// The timestamps of an entry. Those of a decided chain include the step that decided it.
 #[derive(Clone, Copy)]
@@ -23,10 +23,14 @@ pub(super) struct Span {
     pub last: TimestampNs,
 }
 
+/// A request, or one of its marked parts.
+#[derive(Clone)]
 pub(super) struct Request {
-    pub first_id: TransferId,
+    pub id: Option<RequestId>,
+    /// The id of its first transfer or account.
+    pub first_id: u128,
     pub begun_at: TimestampNs,
-    /// The entries that booked or failed its transfers.
+    /// The entries that booked or failed its events.
     pub results: Vec<Span>,
     /// Whether it created the transfer that the restore names.
     pub has_target: bool,
@@ -72,6 +76,7 @@ pub(super) struct Outline {
     run: Option<Run>,
     /// The request that the last step has resumed.
     resumed: Option<usize>,
+    has_marks: bool,
 }
 
 impl Outline {
@@ -87,6 +92,7 @@ impl Outline {
             if block.timestamp.0 > around.0.saturating_add(WINDOW_NS) {
                 break;
             }
+            outline.has_marks = block.rules_version >= PART_MARKS_SINCE;
             for entry in &block.entries {
                 outline.add(entry, target);
             }
@@ -100,7 +106,7 @@ impl Outline {
             last: entry.last_event_timestamp(),
         };
         let previous = self.previous.replace(span);
-        if previous.is_some_and(|it| span.first.0 > it.last.0 + 1) {
+        if self.has_marks || previous.is_some_and(|it| span.first.0 > it.last.0 + 1) {
             self.run = None;
             self.resumed = None;
         }
@@ -114,18 +120,23 @@ impl Outline {
         let deciding_step = previous.filter(|it| span.first <= it.last);
         span.first = deciding_step.map_or(span.first, |it| it.first);
         self.changes.push(span);
-        let Some(CommandBody::CreateTransfers(transfers)) = entry.command.ledger_body() else {
+        let first_id = match entry.command.ledger_body() {
+            Some(CommandBody::CreateTransfers(request)) => request.events.first().map(|it| it.id.0),
+            Some(CommandBody::CreateAccounts(request)) if self.has_marks => {
+                request.events.first().map(|it| it.id.0)
+            }
+            Some(CommandBody::CancelScheduled(ids)) if self.has_marks => ids.first().map(|it| it.0),
+            _ => None,
+        };
+        let Some(first_id) = first_id else {
             return;
         };
-        let Some(first) = transfers.events.first() else {
-            return;
-        };
-        let request = match self.undecided.remove(&first.id) {
-            Some(attempt) if deciding_step.is_some() => {
+        let request = match deciding_step.and_then(|_| self.undecided.remove(&TransferId(first_id))) {
+            Some(attempt) => {
                 self.attempts[attempt].decided_at = Some(span.first);
                 self.attempts[attempt].request
             }
-            _ => self.request_of(entry.command.actor(), first.id, span, true),
+            None => self.request_of(entry.command.actor(), first_id, span, true),
         };
         self.requests[request].results.push(span);
         self.requests[request].has_target |= target.is_some_and(|id| creates_transfer(entry, id));
@@ -137,7 +148,7 @@ impl Outline {
                 let Some(first) = chain.events.events.first() else {
                     return;
                 };
-                let request = self.request_of(chain.actor, first.id, span, false);
+                let request = self.request_of(chain.actor, first.id.0, span, false);
                 self.undecided.insert(first.id, self.attempts.len());
                 self.attempts.push(Attempt {
                     request,
@@ -152,7 +163,12 @@ impl Outline {
                 applied_at: span.last,
             }),
             shards::Command::Resume(id) => {
-                self.resumed = self.requests.iter().rposition(|it| it.first_id == *id);
+                self.resumed = self.requests.iter().rposition(|it| it.first_id == id.0);
+            }
+            shards::Command::EndOfPart(id) => {
+                if let Some(part) = self.requests.last_mut() {
+                    part.id = Some(*id);
+                }
             }
             shards::Command::Acknowledge(_)
             | shards::Command::Tick
@@ -167,7 +183,7 @@ impl Outline {
     }
 
     /// Continues the current request or starts one, and returns its index.
-    fn request_of(&mut self, actor: ActorId, first_id: TransferId, span: Span, is_local: bool) -> usize {
+    fn request_of(&mut self, actor: ActorId, first_id: u128, span: Span, is_local: bool) -> usize {
         // Adjacent local chains of one request share an entry.
         let run = self
             .run
@@ -185,6 +201,7 @@ impl Outline {
         });
         if request == self.requests.len() {
             self.requests.push(Request {
+                id: None,
                 first_id,
                 begun_at: span.first,
                 results: Vec::new(),

@@ -31,7 +31,7 @@ backend patient
     http-check disable-on-404
     timeout connect 4s
     timeout check 4s
-    default-server send-proxy-v2 check check-send-proxy inter {interval_s}s fastinter 1s downinter 1s fall 2 rise 1{check}
+    default-server send-proxy-v2 check check-send-proxy inter {interval_s}s fastinter 1s downinter 1s fall 1 rise 1{check}
 {servers}",
         source = host.address.bracketed(),
         // The interval also limits the TLS handshake.

@@ -6,12 +6,17 @@
 use super::{PostgresJournal, WritableServer, WriterSession};
 use crate::PostgresError;
 use crate::append::AppendCondition;
+use crate::discovery::is_every_host_answering;
 use crate::settings::require_settings;
 use crate::tables::{BlockMarker, highest_visible_marker, read_block};
 use journal::{BlockDecryptor, Head, Term};
 use std::time::{Duration, Instant};
 
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The longest wait while all servers answer and none is the primary, as in a slow switchover. No other writer could append.
+const SWITCHOVER_TIME_MAX: Duration = Duration::from_secs(30);
+/// How often the servers are asked again during that wait.
+const SWITCHOVER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a writer keeps its term after it finds that final blocks are gone. It may be their only witness, and this
 /// covers the intervals at which its head reaches its disk, etcd and from there the other members.
 const LOSS_REPORT_DELAY: Duration = Duration::from_millis(2_500);
@@ -27,7 +32,8 @@ pub struct Resumption {
 }
 
 impl PostgresJournal {
-    /// Lets an append that loses its server wait for the next primary, until `timeout` after the block was sent.
+    /// Lets an append that loses its server wait for the next primary, until `timeout` after the block was sent. It waits
+    /// longer while all servers answer and none is the primary.
     pub fn resume_appends_within(&mut self, timeout: Duration) {
         self.resume_timeout = Some(timeout);
     }
@@ -50,7 +56,7 @@ impl PostgresJournal {
             .take()
             .expect("the block was sent on a session")
             .server;
-        let deadline = sent_at + timeout;
+        let mut deadline = sent_at + timeout;
         while !self.abort.is_requested() {
             match self.finish_on_successor(&former, &block, deadline) {
                 Ok(replication_wait) => {
@@ -65,6 +71,13 @@ impl PostgresJournal {
                         sent_at,
                     });
                     return Ok(replication_wait);
+                }
+                Err(PostgresError::NotPrimary { .. } | PostgresError::Connect { .. })
+                    if Instant::now() >= deadline
+                        && sent_at.elapsed() < SWITCHOVER_TIME_MAX
+                        && is_every_host_answering(&self.options.connect) =>
+                {
+                    deadline = Instant::now() + SWITCHOVER_CHECK_INTERVAL;
                 }
                 Err(error)
                     if matches!(error, PostgresError::Superseded(_))

@@ -191,7 +191,8 @@ impl<A: Archive> Sequencer<A> {
                 shards::Command::Begin(_)
                 | shards::Command::Pin(_)
                 | shards::Command::Unpin(_)
-                | shards::Command::Resume(_) => true,
+                | shards::Command::Resume(_)
+                | shards::Command::EndOfPart(_) => true,
                 _ => self.state.shards().is_none() && !self.cross_shard.is_first_shard(),
             };
             let step = step.into();

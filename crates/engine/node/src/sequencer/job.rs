@@ -5,12 +5,13 @@ use crate::SubmitError;
 use crate::reply::ReplySender;
 use controls::compliance::Finding;
 use ledger::{AccountId, ActorId, EventMetadata, Events, Transfer, TransferId, TransferReply};
-use shards::{Answer, AttemptId, Chain, Conditions};
+use shards::{Answer, AttemptId, Chain, Conditions, RequestId};
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::ops::Range;
 use std::time::Instant;
 
 pub(super) struct Job {
+    pub request_id: RequestId,
     pub actor: ActorId,
     pub is_refund: bool,
     /// Set if the request is one replayed chain.

@@ -13,7 +13,7 @@ use crate::replay::StepResult;
 use crate::{NodeError, Reply, SubmitError};
 use controls::compliance::{Finding, Target};
 use ledger::{AccountId, Archive, CommandBody, TimestampNs, Transfer, TransferFlags, TransferId};
-use shards::{AttemptId, Coverage, Refusal, transfer_chains};
+use shards::{AttemptId, Coverage, PART_MARKS_SINCE, Refusal, RequestId, transfer_chains};
 use state::Command;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
@@ -53,7 +53,9 @@ impl<A: Archive> Sequencer<A> {
             end += chain.len();
             end - chain.len()..end
         });
+        let part_of = write.preconditions.as_ref().and_then(|it| it.part_of);
         let mut job = Job {
+            request_id: part_of.unwrap_or_else(|| self.local_request_id(now, ticket)),
             actor: command.actor,
             is_refund,
             origin,
@@ -98,6 +100,25 @@ impl<A: Archive> Sequencer<A> {
         }
         self.cross_shard.held_events += job.replies.len();
         self.advance(now, ticket, job)
+    }
+
+    fn local_request_id(&self, now: TimestampNs, ticket: Ticket) -> RequestId {
+        let shard_and_ticket = u64::from(self.shards().shard().0) << 56 ^ ticket;
+        RequestId(u128::from(self.state.next_timestamp(now).0) << 64 | u128::from(shard_and_ticket))
+    }
+
+    /// Tells a restore that the command which was just journaled is a part of this request.
+    pub(super) fn mark_part(
+        &mut self,
+        now: TimestampNs,
+        request: Option<RequestId>,
+    ) -> Result<(), NodeError> {
+        match request.filter(|_| self.state.rules_version() >= PART_MARKS_SINCE) {
+            Some(request) => self
+                .apply(now, shards::Command::EndOfPart(request).into())
+                .map(drop),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn resume_job(
@@ -325,7 +346,8 @@ impl<A: Archive> Sequencer<A> {
                 (begin, refusal)
             }
         };
-        if refusal.is_none() && self.state.uses_pins() && std::mem::take(&mut job.was_interrupted) {
+        let needs_resume_step = self.state.uses_pins() && self.state.rules_version() < PART_MARKS_SINCE;
+        if refusal.is_none() && needs_resume_step && std::mem::take(&mut job.was_interrupted) {
             self.apply_step(now, shards::Command::Resume(job.request.events[0].id).into())?;
         }
         job.failure = match refusal {
@@ -355,6 +377,7 @@ impl<A: Archive> Sequencer<A> {
                 job.record(positions.clone(), replies);
             }
             self.record_marker(now, job.marker.clone())?;
+            self.mark_part(now, Some(job.request_id))?;
             if !self.shards().is_finishing(attempt) {
                 return Ok(());
             }
@@ -362,9 +385,11 @@ impl<A: Archive> Sequencer<A> {
             attempt
         } else {
             let attempt = AttemptId(self.apply_step(now, command)?);
+            let answer = self.state.take_answers().pop();
             self.record_marker(now, job.marker.clone())?;
+            self.mark_part(now, Some(job.request_id))?;
             job.open_attempts += 1;
-            if let Some((_, answer)) = self.state.take_answers().pop() {
+            if let Some((_, answer)) = answer {
                 job.take_answer(positions, answer);
                 return Ok(());
             }

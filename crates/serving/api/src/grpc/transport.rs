@@ -14,6 +14,7 @@ use crate::service::receive::spool_error;
 use crate::service::spool::{Spool, Spooled};
 use crate::service::state::ApiState;
 use crate::service::timeout_headers::grpc_timeout;
+use crate::service::write_admission::AdmittedWrite;
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::HeaderMap;
@@ -62,23 +63,25 @@ pub(super) async fn serve(state: ApiState, server: LedgerServer<Service>, reques
     if is_stream && slot.is_none() {
         return Status::from(ApiError::from(Refusal::Busy)).into_http();
     }
-    match parts
-        .extensions
-        .get::<RequestContext>()
-        .and_then(|it| it.operation)
-    {
+    let mut _admitted = None;
+    let context = parts.extensions.get::<RequestContext>();
+    match context.and_then(|it| Some((it, it.operation?))) {
         None => {}
-        Some(operation) if operation.is_stream() => drop(parts.extensions.insert(Handoff::new(messages))),
-        Some(operation) => {
+        Some((_, operation)) if operation.is_stream() => {
+            drop(parts.extensions.insert(Handoff::new(messages)))
+        }
+        Some((context, operation)) => {
             let started = Instant::now();
             let deadline = started
                 + state
                     .config
                     .bounds
                     .timeout(grpc_timeout(&parts.headers).unwrap_or_default());
-            let admitted = tokio::time::timeout_at(deadline.into(), admit_unary(method, messages)).await;
+            let admitted =
+                tokio::time::timeout_at(deadline.into(), admit_unary(&state, context, method, messages))
+                    .await;
             match admitted.unwrap_or_else(|_| Err(ApiError::DeadlineExceeded.into())) {
-                Ok(message) => body = message.into(),
+                Ok((message, admitted)) => (body, _admitted) = (message.into(), admitted),
                 Err(status) => {
                     state
                         .metrics
@@ -107,15 +110,21 @@ fn keeping(slot: Option<Reservation>, body: Body) -> Body {
     }))
 }
 
-async fn admit_unary(method: &str, mut messages: Messages) -> Result<Bytes, Status> {
+async fn admit_unary(
+    state: &ApiState,
+    context: &RequestContext,
+    method: &str,
+    mut messages: Messages,
+) -> Result<(Bytes, Option<AdmittedWrite>), Status> {
     let Some(message) = messages.next().await? else {
-        return Ok(Bytes::new());
+        return Ok((Bytes::new(), None));
     };
     while messages.next().await?.is_some() {}
+    let admitted = state.admit_write(context, message.len())?;
     reserve_for_body(message.len()).await?;
     let message = message.into_bytes().map_err(spool_error)?;
     check_item_count(method, &message[PREFIX_BYTES..])?;
-    Ok(message)
+    Ok((message, admitted))
 }
 
 /// Reads and encodes the next block within an allowance of its own. The error is the status that ends the stream.

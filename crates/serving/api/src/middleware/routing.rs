@@ -6,9 +6,10 @@ use crate::error::{error_response, is_grpc};
 use crate::operations::{self, Operation, RequiredNode};
 use crate::service::bounds::LiveBounds;
 use crate::service::call::RequestContext;
-use crate::service::cluster::{Consistency, FORWARDED_BY, no_writer_error};
+use crate::service::cluster::{Cluster, Consistency, FORWARDED_BY, no_writer_error};
 use crate::service::state::ApiState;
-use crate::service::timeout_headers::{grpc_timeout, rest_timeout};
+use crate::service::timeout_headers::{grpc_timeout, rest_timeout, set_timeout};
+use crate::service::writer_wait::Availability;
 use auth::{Caller, DurabilityNotes, Identity, Permission};
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue};
@@ -41,17 +42,52 @@ fn requested_consistency(headers: &HeaderMap, bounds: &LiveBounds) -> Result<Con
     }
 }
 
-/// The request's timeout. The handler rejects an invalid one.
-fn request_timeout(headers: &HeaderMap, bounds: &LiveBounds) -> Duration {
+/// The request's timeout, or `None` if it is invalid, which the handler reports.
+fn request_timeout(headers: &HeaderMap, bounds: &LiveBounds) -> Option<Duration> {
     let requested = match is_grpc(headers) {
         true => grpc_timeout(headers),
         false => rest_timeout(headers, bounds.timeout_max()),
     };
-    bounds.timeout(requested.unwrap_or_default())
+    requested.ok().map(|it| bounds.timeout(it))
+}
+
+/// Holds a request while the writer or the primary is being replaced. Returns whether it has waited with success.
+async fn wait_out_pause(
+    state: &ApiState,
+    cluster: &Cluster,
+    operation: Option<&Operation>,
+    headers: &mut HeaderMap,
+) -> bool {
+    let (members, needs_journal) = (&cluster.members, operation.is_some_and(Operation::books));
+    let availability = || match members.writer() {
+        _ if *state.stopping.borrow() || members.is_isolated() => Availability::Stopping,
+        WriterLocation::Remote(_) => Availability::Available,
+        WriterLocation::Local if !needs_journal || !state.gateway.is_journal_unresponsive() => {
+            Availability::Available
+        }
+        WriterLocation::Local | WriterLocation::NoWriter => Availability::Paused {
+            has_lease: members.lease_remaining().is_some_and(|it| !it.is_zero()),
+        },
+    };
+    let Some(timeout) = request_timeout(headers, &state.config.bounds) else {
+        return false;
+    };
+    let Some(rest) = cluster.writer_wait.wait(timeout, availability).await else {
+        return false;
+    };
+    // Without a header, these have no deadline or a longer one.
+    if operation.is_some_and(|it| !it.is_stream() && !it.is_long_running) {
+        set_timeout(headers, rest);
+    }
+    true
 }
 
 /// Middleware that serves or forwards each request on a cluster member.
-pub(crate) async fn route_request(State(state): State<ApiState>, request: Request, next: Next) -> Response {
+pub(crate) async fn route_request(
+    State(state): State<ApiState>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     let Some(cluster) = &state.cluster else {
         return next.run(request).await;
     };
@@ -85,12 +121,23 @@ pub(crate) async fn route_request(State(state): State<ApiState>, request: Reques
     let is_balanced_read =
         required_node == RequiredNode::Reader && consistency != Consistency::Linearizable && !is_forwarded;
     let mut location = cluster.serving_node(required_node, consistency).await;
-    if location == WriterLocation::NoWriter && !is_balanced_read {
-        let timeout = request_timeout(request.headers(), &state.config.bounds);
-        let members = &*cluster.members;
-        if cluster.writer_wait.wait(members, timeout).await && !members.is_isolated() {
-            location = cluster.serving_node(required_node, consistency).await;
+    let is_paused = match location {
+        WriterLocation::NoWriter => !is_balanced_read,
+        WriterLocation::Local => {
+            required_node == RequiredNode::Writer && state.gateway.is_journal_unresponsive()
         }
+        WriterLocation::Remote(_) => false,
+    };
+    if is_paused
+        && Box::pin(wait_out_pause(
+            &state,
+            cluster,
+            context.operation,
+            request.headers_mut(),
+        ))
+        .await
+    {
+        location = cluster.serving_node(required_node, consistency).await;
     }
     let result = match location {
         WriterLocation::Local => match state.admit_deferred(&context) {

@@ -111,6 +111,11 @@ impl Operation {
         !self.action.targets.is_empty()
     }
 
+    /// Whether the operation books or cancels transfers.
+    pub(crate) fn books(&self) -> bool {
+        self.changes_state && self.action.permission == Permission::Post
+    }
+
     pub const fn with_targets(self, targets: &'static [Target]) -> Self {
         Self {
             action: self.action.with_targets(targets),

@@ -8,8 +8,10 @@ use super::reply::{Reply, RestResult, Untyped};
 use crate::error::ApiError;
 use crate::operations::{Operation, RestBinding};
 use crate::service::call::{Call, RequestContext};
+use crate::service::receive::discard;
 use crate::service::state::ApiState;
 use crate::service::timeout_headers::rest_timeout;
+use axum::body::HttpBody as _;
 use axum::extract::{FromRequestParts as _, Path, Request};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
@@ -101,7 +103,21 @@ impl Endpoint {
 
     pub async fn serve(&self, state: ApiState, request: Request) -> Result<Response, ApiError> {
         let (mut parts, body) = request.into_parts();
-        let call = self.begin_call(&state, &mut parts)?;
+        let context = parts
+            .extensions
+            .remove::<RequestContext>()
+            .ok_or(ApiError::Internal)?;
+        // The handler refuses a body that is too large.
+        let body_bytes =
+            Some(body.size_hint().lower() as usize).filter(|it| *it <= state.config.max_request_bytes);
+        let _admitted = match state.admit_write(&context, body_bytes.unwrap_or(0)) {
+            Ok(admitted) => admitted,
+            Err(error) => {
+                discard(body.into_data_stream());
+                return Err(error);
+            }
+        };
+        let call = self.begin_call(&state, context, &parts)?;
         let mut path_value = String::new();
         if self.binding().path.contains('{') {
             match Path::from_request_parts(&mut parts, &()).await {
@@ -113,11 +129,7 @@ impl Endpoint {
     }
 
     /// The deadline starts when the request arrives, so it includes reading the body.
-    fn begin_call(&self, state: &ApiState, parts: &mut Parts) -> Result<Call, ApiError> {
-        let context = parts
-            .extensions
-            .remove::<RequestContext>()
-            .ok_or(ApiError::Internal)?;
+    fn begin_call(&self, state: &ApiState, context: RequestContext, parts: &Parts) -> Result<Call, ApiError> {
         let timeout_max = state.config.bounds.timeout_max();
         let timeout = match rest_timeout(&parts.headers, timeout_max) {
             // The header is specified only under `/v1`, and must not fail a health check.

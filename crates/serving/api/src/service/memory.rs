@@ -21,7 +21,12 @@ const TURN_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The memory that a request with a body of this length is expected to need.
 pub(crate) fn estimate_for_body(length: usize) -> u64 {
-    (length * BODY_COPIES + (length / ENCODED_ITEM_BYTES).min(EVENTS_PER_REQUEST_MAX) * ITEM_BYTES) as u64
+    (length * BODY_COPIES + estimate_item_count(length) * ITEM_BYTES) as u64
+}
+
+/// The most accounts or transfers that a body of this length usually holds.
+pub(crate) fn estimate_item_count(length: usize) -> usize {
+    (length / ENCODED_ITEM_BYTES).min(EVENTS_PER_REQUEST_MAX)
 }
 
 /// Waits briefly until the current request may load and decode its body. It must not have changed anything yet.

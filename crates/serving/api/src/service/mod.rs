@@ -40,5 +40,6 @@ pub(crate) mod timeout_headers;
 pub mod trace;
 pub mod webhooks;
 pub mod workers;
+pub(crate) mod write_admission;
 pub(crate) mod writer_change;
 pub(crate) mod writer_wait;

@@ -65,7 +65,7 @@ pub(crate) fn append(spool: &mut Spool, piece: &[u8]) -> Result<(), ApiError> {
     }
 }
 
-fn discard(mut pieces: BodyDataStream) {
+pub(crate) fn discard(mut pieces: BodyDataStream) {
     tokio::spawn(tokio::time::timeout(DISCARD_TIME_MAX, async move {
         while let Some(Ok(_)) = pieces.next().await {}
     }));

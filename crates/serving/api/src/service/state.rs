@@ -14,6 +14,7 @@ use crate::service::metrics::Metrics;
 use crate::service::shard_network::ShardNetwork;
 use crate::service::webhooks::Deliveries;
 use crate::service::workers::Workers;
+use crate::service::write_admission::WriteAdmission;
 use auth::{Gateway, PaymentText, RequestKey, TransactionResult};
 use axum::http::HeaderMap;
 use ledger::{Posting, TransactionError, TransactionHead, Transfer, TransferId};
@@ -46,6 +47,7 @@ pub struct ApiServices {
     pub(crate) control_checks: Arc<ControlChecks>,
     /// The cached result of the deep health check.
     pub(crate) health_cache: Arc<HealthCache>,
+    pub(crate) write_admission: WriteAdmission,
     /// Logs and traces completed requests.
     pub observer: Arc<RequestObserver>,
     /// Each kind of job has workers of its own, so that none can block another.

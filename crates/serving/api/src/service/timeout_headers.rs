@@ -1,7 +1,7 @@
 //! Parses the headers in which a client states how long it will wait.
 
 use super::number::parse_decimal;
-use crate::error::{ApiError, ErrorLocation};
+use crate::error::{ApiError, ErrorLocation, is_grpc};
 use axum::http::{HeaderMap, HeaderName};
 use std::time::Duration;
 
@@ -34,6 +34,16 @@ pub(crate) fn rest_timeout(headers: &HeaderMap, max: Duration) -> Result<Option<
     Ok(Some(Duration::from_millis(
         u64::try_from(timeout_ms).map_err(|_| invalid_timeout())?,
     )))
+}
+
+/// Replaces the client's timeout with what is left of it.
+pub(crate) fn set_timeout(headers: &mut HeaderMap, timeout: Duration) {
+    let timeout_ms = timeout.as_millis().clamp(1, 99_999_999);
+    let (name, text) = match is_grpc(headers) {
+        true => (GRPC_TIMEOUT, format!("{timeout_ms}m")),
+        false => (REQUEST_TIMEOUT, format!("{timeout_ms}ms")),
+    };
+    headers.insert(name, text.try_into().expect("the text is ASCII"));
 }
 
 /// `grpc-timeout`: up to eight digits and a unit.

@@ -83,6 +83,62 @@ fn a_restore_has_the_whole_request_and_no_later_payment() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
+fn no_target_splits_a_request_with_several_homes_or_with_votes() {
+    let fixture = ArchiveFixture::new();
+    let node = fixture.serve("data");
+    let ids = Ids::grow(&node);
+    let limited =
+        json!({ "id": ids.on(1, 2), "ledger": 1, "code": 1, "flags": ["credits_must_not_exceed_debits"] });
+    node.post("/v1/accounts", &json!({ "accounts": [limited] }).to_string());
+    let funding = with(
+        ids.transfer(9, [1, 0], 1_000),
+        &json!({ "debit_account_id": ids.on(1, 2) }),
+    );
+    assert_eq!(send(&node, "", &[funding]), ["created"]);
+    // Three senders overlap. Each request pays 1, 10 and 100 from two homes, and shard 1 votes on the second transfer.
+    let request = |id: u128| {
+        let voted = with(
+            ids.transfer(id + 1, [0, 1], 10),
+            &json!({ "credit_account_id": ids.on(1, 2) }),
+        );
+        [
+            ids.transfer(id, [0, 2], 1),
+            voted,
+            ids.transfer(id + 2, [2, 1], 100),
+        ]
+    };
+    std::thread::scope(|scope| {
+        for first in [10, 20, 30] {
+            let node = &node;
+            scope.spawn(move || assert_eq!(send(node, "", &request(first)), ["created"; 3]));
+        }
+    });
+    let booked_at = |id: &str| number(&node.get(&format!("/v1/transfers/{id}"))["timestamp"]);
+    let parts = [ids.on(0, 20), ids.on(0, 21), ids.on(2, 22)];
+    let last_ns = parts.iter().map(|id| booked_at(id)).max().unwrap();
+    let first = parts.iter().min_by_key(|id| booked_at(id)).unwrap();
+    std::fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    let now = jiff::Timestamp::now().to_string();
+    eventually(|| fixture.restore("latest", &["--test", "--at", &now]).code == 0);
+    drop(node);
+
+    let within = jiff::Timestamp::from_nanosecond(i128::from(last_ns) - 1)
+        .unwrap()
+        .to_string();
+    for (target, has_request) in [(["--after-transfer", first], true), (["--at", &within], false)] {
+        let view = fixture.serve_restored(&target);
+        let count_of = |first: u128| {
+            let ids = request(first).map(|it| it["id"].clone());
+            let (_, found) = view.request("", "POST", "/v1/transfers/lookup", &json!({ "ids": ids }));
+            found["transfers"].as_array().unwrap().len()
+        };
+        assert_eq!(count_of(20), 3 * usize::from(has_request), "{target:?}");
+        assert_eq!([10, 30].map(|first| count_of(first) % 3), [0, 0], "{target:?}");
+    }
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
 fn a_period_has_both_sides_of_a_transfer_and_every_page_of_accounts() {
     let node = Node::temporary();
     let ids = Ids::grow(&node);

@@ -32,10 +32,8 @@ pub(super) fn run(release: &Release) -> Result<()> {
     start_vault(release)?;
     create_archive_secret(release, &store)?;
     let values = format!(
-        "{SMALL},archive.settings.url={ARCHIVE_URL},archive.settings.endpoint={},archive.secret=archive,archive.privateCa=true,\
-         privacy.keyStore=https://{ADDRESS}:8200/account-keys/main,privacy.secret=vault,privacy.privateCa=true,\
-         topology.webhooks.allow[0]=http://{ADDRESS}:{WEBHOOK_PORT}",
-        endpoint()
+        "{SMALL},{},topology.webhooks.allow[0]=http://{ADDRESS}:{WEBHOOK_PORT}",
+        store_values()
     );
     release.helm(&format!("install {values}"))?;
     let mut clients = release.start_writers()?;
@@ -99,6 +97,15 @@ pub(super) fn run(release: &Release) -> Result<()> {
     restored.helm(&format!("upgrade {values}"))?;
     ensure!(restored.totals()? == totals, "the restore was repeated");
     wait_until_archived(&restored)
+}
+
+/// The values that name the machine's object store and key store.
+pub(super) fn store_values() -> String {
+    format!(
+        "archive.settings.url={ARCHIVE_URL},archive.settings.endpoint={},archive.secret=archive,archive.privateCa=true,\
+         privacy.keyStore=https://{ADDRESS}:8200/account-keys/main,privacy.secret=vault,privacy.privateCa=true",
+        endpoint()
+    )
 }
 
 /// With approval on, the setup job waits for an administrator's request.

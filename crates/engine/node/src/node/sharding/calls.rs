@@ -17,7 +17,7 @@ use ledger::{
     TransferId, TransferReply,
 };
 use shards::codec::{self, Codec};
-use shards::{DecodeError, Envelope, ShardId};
+use shards::{DecodeError, Envelope, ReceivedEnvelope, ShardId};
 use std::time::{Duration, Instant};
 
 /// What a call needs from the node that serves it.
@@ -144,8 +144,8 @@ impl Node {
                 codec::encode(&self.write_here(share, request, preconditions).await)
             }
             DELIVER => {
-                let (_, envelopes): (u8, Vec<Envelope>) = codec::decode(request)?;
-                let steps = envelopes.into_iter().map(shards::Command::Deliver);
+                let (_, envelopes): (u8, Vec<ReceivedEnvelope>) = codec::decode(request)?;
+                let steps = envelopes.into_iter().map(|it| shards::Command::Deliver(it.0));
                 codec::encode(&self.apply_steps(steps.collect()).await)
             }
             number => match self.all_shards() {
@@ -161,7 +161,7 @@ impl Node {
 pub fn fuzz_shard_call(number: u8, bytes: &[u8]) -> bool {
     match number {
         WRITE => decodes::<(u8, RemoteWrite), Result<Reply, SubmitError>>(bytes),
-        DELIVER => decodes::<(u8, Vec<Envelope>), Result<StepsApplied, SubmitError>>(bytes),
+        DELIVER => decodes::<(u8, Vec<ReceivedEnvelope>), Result<StepsApplied, SubmitError>>(bytes),
         _ => fuzz_read(number, bytes),
     }
 }

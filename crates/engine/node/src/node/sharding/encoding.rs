@@ -238,7 +238,7 @@ fn read_proposer(input: &mut &[u8]) -> Result<Option<Proposer>, DecodeError> {
     kind.map(read).transpose()
 }
 
-// The other preconditions belong to access changes and documents, which no call carries.
+// The other preconditions belong to access changes and documents, which no call carries. These end their call.
 impl Codec for Preconditions {
     fn write(&self, out: &mut Vec<u8>) {
         (self.markers, self.import_lock_holder).write(out);
@@ -246,6 +246,8 @@ impl Codec for Preconditions {
         self.unused_transfers.write(out);
         write_proposer(self.proposer.as_ref(), out);
         self.screened.write(out);
+        // Without it, the encoding is that of rules version 9.
+        self.part_of.iter().for_each(|request| request.write(out));
     }
 
     fn read(input: &mut &[u8]) -> Result<Self, DecodeError> {
@@ -256,6 +258,7 @@ impl Codec for Preconditions {
             unused_transfers: Codec::read(input)?,
             proposer: read_proposer(input)?,
             screened: Codec::read(input)?,
+            part_of: (!input.is_empty()).then(|| Codec::read(input)).transpose()?,
             ..Self::default()
         })
     }

@@ -18,7 +18,7 @@ use controls::compliance::{ComplianceAction, Target};
 use controls::{Action, GuardedCommand};
 use futures::future::join_all;
 use ledger::{AccountId, ActorId, EVENTS_PER_REQUEST_MAX, EventMetadata, Events};
-use shards::{Refusal, ShardId};
+use shards::{Refusal, RequestId, ShardId};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -91,6 +91,12 @@ fn follow_up_of(body: &RequestBody, node: &Node) -> Option<FollowUp> {
         }),
         _ => None,
     }
+}
+
+fn random_request_id() -> RequestId {
+    let mut bytes = [0; 16];
+    aws_lc_rs::rand::fill(&mut bytes).expect("the system provides randomness");
+    RequestId(u128::from_le_bytes(bytes))
 }
 
 fn select<E: Copy>(request: &Events<E>, positions: &[usize]) -> Events<E> {
@@ -190,6 +196,8 @@ impl AllShards {
                 })
             }
             None => {
+                let is_marked = parts.len() > 1 && node.rules_version() >= shards::PART_MARKS_SINCE;
+                origin.preconditions.part_of = is_marked.then(random_request_id);
                 let intent = self.journal_intent_apart(&mut origin, &request.body, &parts)?;
                 Box::pin(async move {
                     let result = self.write_parts(&origin, request.body, parts).await;

@@ -3,25 +3,26 @@
 //! Each shard is a process with the same CPU quota, which models separate hosts on one machine. The layouts take turns.
 //! Each run follows a warm-up, from whose rate it takes its size.
 
-use crate::cpu_quota::CpuQuota;
+mod first_shard;
+pub mod payments;
+mod processes;
+
 use crate::histogram::{Latencies, Percentiles};
 use crate::stream::{self, ClosedLoop, LoadResult};
-use crate::target::{BenchServer, own_cpu_seconds, thread_cpu_seconds};
+use crate::target::BenchServer;
 use crate::tls_overhead::median;
 use crate::traffic::{self, ACCOUNT_COUNT, AccountDistribution, IdOrder, ShardTraffic, TrafficGenerator};
 use crate::workloads::{self, BATCH_SIZE_MAX};
 use crate::{BenchArgs, BenchReport, Machine, TlsMode};
-use anyhow::{Context, Result, ensure};
-use remote::admin_client::AdminClient;
+use anyhow::{Result, ensure};
+use processes::{SHARDS, ShardedLedger, cores_per_shard, thread_usage};
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::task::JoinSet;
 use wire::v1 as proto;
 
-const SHARDS: usize = 4;
 const ROUNDS: usize = 3;
 /// Each layout's name, its shards, and its share of cross-shard transfers.
 const LAYOUTS: [(&str, usize, u32); 5] = [
@@ -33,95 +34,27 @@ const LAYOUTS: [(&str, usize, u32); 5] = [
 ];
 /// The transfers in a request, and the requests in flight on each stream.
 const REQUESTS: [(usize, usize); 2] = [(BATCH_SIZE_MAX, 2), (32, 64)];
-/// The share of the machine's cores that the shards get together. The rest is for the clients and the kernel.
-const CORES_SHARE: f64 = 0.6;
 /// A stream numbers its transfers in the 24 bits below the prefix.
 const TRANSFERS_PER_SHARD_MAX: u64 = 1 << 24;
 /// Shorter runs are dominated by page faults, and vary severalfold.
 const RUN_SECONDS: f64 = 10.0;
 const STREAMS: usize = 2;
+const DURABILITY: &str =
+    "written and fdatasync'ed to the journal of every shard involved before the response";
 const LATENCY_SAMPLES: usize = 2_000;
-const START_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// A ledger with one process for each shard.
-struct ShardedLedger {
-    servers: Vec<BenchServer>,
-    /// The high half of each shard's first id.
-    bases: Vec<u64>,
-}
-
-impl Drop for ShardedLedger {
-    /// Shard 0 goes last, because its directory holds the key file of the others.
-    fn drop(&mut self) {
-        self.servers.reverse();
-    }
-}
 
 impl ShardedLedger {
-    /// Starts the shards, and creates the accounts of each.
-    async fn start(args: &BenchArgs, count: usize) -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let mut servers: Vec<BenchServer> = Vec::new();
-        for number in 0..count {
-            let mut config = format!("[shard]\nnumber = {number}\n");
-            if let Some(first) = servers.first() {
-                let keys = first.directory().context("the server is external")?.join("keys");
-                config += &format!(
-                    "first = [{:?}]\n[node]\nkey_file = {keys:?}\n",
-                    first.endpoint().address
-                );
-            }
-            let path = folder.path().join(format!("{number}.toml"));
-            std::fs::write(&path, config)?;
-            let listen = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-            let args = BenchArgs {
-                config: Some(path),
-                ..args.clone()
-            };
-            servers.push(BenchServer::start_at(&args, &listen)?);
-        }
-        let first = servers[0].endpoint();
-        let admin = AdminClient::for_address(first.address.parse()?, first.tls.clone()).for_long_work();
-        for number in 1..count {
-            let started = Instant::now();
-            // Shard 0 refuses until the new shard's node has reported to it.
-            while let Err(error) = admin.put(&format!("/v1/shards/{number}"), &json!({ "weight": 1 })) {
-                ensure!(started.elapsed() < START_TIMEOUT, error);
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-        }
-        let mut client = stream::connect(first).await?;
-        let placement = client.placement(proto::PlacementRequest {}).await?.into_inner();
-        let bases: Vec<u64> = placement.shards.iter().map(|it| it.prefix << 24).collect();
-        for &id_high in &bases {
+    async fn start_with_accounts(args: &BenchArgs, count: usize) -> Result<Self> {
+        let ledger = Self::start(args, count).await?;
+        let mut client = stream::connect(ledger.servers[0].endpoint()).await?;
+        for &id_high in &ledger.bases {
             let accounts = (1..=ACCOUNT_COUNT).map(|id| proto::Account {
                 id_high,
                 ..traffic::account(id)
             });
             workloads::send_accounts(&mut client, &accounts.collect::<Vec<_>>()).await?;
         }
-        Ok(Self { servers, bases })
-    }
-
-    /// The servers' CPU seconds, this process's CPU seconds, and the servers' bytes on disk.
-    fn usage(&self) -> [f64; 3] {
-        let cpu_seconds = self.servers.iter().map(BenchServer::cpu_seconds).sum();
-        let disk_bytes: u64 = self.servers.iter().map(BenchServer::disk_bytes).sum();
-        [cpu_seconds, own_cpu_seconds(), disk_bytes as f64]
-    }
-
-    /// The servers' CPU seconds by the name of the thread.
-    fn thread_usage(&self) -> BTreeMap<String, f64> {
-        let mut usage = BTreeMap::new();
-        for (name, seconds) in self
-            .servers
-            .iter()
-            .filter_map(BenchServer::process_id)
-            .flat_map(thread_cpu_seconds)
-        {
-            *usage.entry(name).or_default() += seconds;
-        }
-        usage
+        Ok(ledger)
     }
 
     fn traffic(
@@ -216,7 +149,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         "--transfers: must be from 10 to {TRANSFERS_PER_SHARD_MAX}, the number with which each shard warms up"
     );
     let machine = Machine::detect();
-    let cores = (machine.cores as f64 * CORES_SHARE / SHARDS as f64).min(1.0);
+    let cores = cores_per_shard(&machine);
     let (mut rates, mut total) = (
         REQUESTS.map(|_| LAYOUTS.map(|_| Vec::new())),
         LoadResult::default(),
@@ -227,11 +160,8 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     for turn in (0..REQUESTS.len()).cycle().take(ROUNDS * REQUESTS.len()) {
         let (batch_size, max_in_flight) = REQUESTS[turn];
         for (layout, (_, count, cross_percent)) in LAYOUTS.into_iter().enumerate() {
-            let ledger = ShardedLedger::start(args, count).await?;
-            let processes = ledger.servers.iter().filter_map(BenchServer::process_id);
-            let _quotas = processes
-                .map(|id| CpuQuota::apply(id, cores))
-                .collect::<Result<Vec<_>>>()?;
+            let ledger = ShardedLedger::start_with_accounts(args, count).await?;
+            let _quotas = ledger.limit_cpu(cores)?;
             let warm_up = ClosedLoop {
                 streams: STREAMS,
                 max_in_flight,
@@ -243,14 +173,14 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
                 .await?;
             let transfers = ((rate * RUN_SECONDS / count as f64) as u64)
                 .clamp(warm_up.transfers, TRANSFERS_PER_SHARD_MAX);
-            let (before, threads_before) = (ledger.usage(), ledger.thread_usage());
+            let (before, threads_before) = (ledger.usage(), thread_usage(&ledger.servers));
             let load = ClosedLoop { transfers, ..warm_up };
             rates[turn][layout].push(
                 ledger
                     .throughput((load, 1), cross_percent, args.seed, &mut total)
                     .await?,
             );
-            for (name, seconds) in ledger.thread_usage() {
+            for (name, seconds) in thread_usage(&ledger.servers) {
                 let used = seconds - threads_before.get(&name).unwrap_or(&0.0);
                 let us = used * 1e6 / (transfers * count as u64) as f64;
                 *thread_us[turn][layout].entry(name).or_insert(0.0) += us / ROUNDS as f64;
@@ -265,7 +195,10 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         }
     }
     bar.finish_and_clear();
-    let [local, across] = ShardedLedger::start(args, 2).await?.latencies(args.seed).await?;
+    let [local, across] = ShardedLedger::start_with_accounts(args, 2)
+        .await?
+        .latencies(args.seed)
+        .await?;
     let rates = rates.map(|rates| rates.map(median));
     let mut extra = serde_json::Map::new();
     for (((batch_size, _), rates), thread_us) in REQUESTS.into_iter().zip(rates).zip(thread_us) {
@@ -299,8 +232,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         client_cpu_seconds_per_million: usage_per_transfer[1] * 1e6,
         resident_bytes,
         disk_bytes_per_transfer: usage_per_transfer[2],
-        durability: "written and fdatasync'ed to the journal of every shard involved before the response"
-            .to_owned(),
+        durability: DURABILITY.to_owned(),
         errors: total.errors,
         error_example: total.error_example,
         seed: args.seed,

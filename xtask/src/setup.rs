@@ -63,6 +63,7 @@ pub fn install_tools(tiers: &[Tier]) -> Result<()> {
     install_npm_project("axe-core", &[])?;
     install_newer_node_js()?;
     go::LOG_CHECKER.install()?;
+    python::DUCKDB.ensure_installed()?;
     conda::VAULT.bin_directory()?;
     install_object_store().map(drop)
 }

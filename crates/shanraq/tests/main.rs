@@ -8,6 +8,7 @@ mod currencies;
 mod environment;
 mod logs;
 mod on_postgres;
+mod parquet;
 mod resources;
 mod support;
 mod system;

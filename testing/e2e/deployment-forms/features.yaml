@@ -85,6 +85,10 @@ pgBackRest:
   topology: { pgbackrest: { repository: /mnt/backups } }
   evidence: /mnt/backups
   refusals: [pgbackrest]
+Parquet export:
+  topology: { parquet: { url: "file:///mnt/history" } }
+  evidence: /mnt/history
+  refusals: [parquet]
 Log shipping:
   topology: { logs: { to: "https://127.0.0.1:9200" } }
   evidence: rsyslogd

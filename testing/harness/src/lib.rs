@@ -22,6 +22,7 @@ pub mod node;
 pub mod ports;
 pub mod postgres;
 pub mod provider;
+pub mod s3;
 pub mod softhsm;
 pub mod totp;
 pub mod user_agent;

@@ -53,6 +53,11 @@ pub const OBJECT_STORE: Tools = Tools {
     folder: "object-store",
     requirements: "testing/tooling/python/store.txt",
 };
+/// Reads the Parquet export.
+pub const DUCKDB: Tools = Tools {
+    folder: "python-duckdb",
+    requirements: "testing/tooling/python/duckdb.txt",
+};
 
 impl Tools {
     /// Returns the environment's directory, installing the pinned tools if necessary.

@@ -33,6 +33,7 @@ pub(super) const SHARED: &[&str] = &[
 pub(super) const EXCEPTIONS: &[(&str, &[&str])] = &[
     ("api", &["traces"]),
     ("card-vault", &["key-probe", "key-providers"]),
+    ("parquet-export", &["archive"]),
     // These assemble whole processes and procedures.
     ("server", &["cluster", "deployment"]),
     ("disaster-recovery", &["cluster", "engine"]),

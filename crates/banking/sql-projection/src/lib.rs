@@ -34,6 +34,7 @@ pub use error::ProjectionError;
 pub use options::ProjectorOptions;
 pub use projector::{Projector, StepResult, rebuild, run};
 pub use replica::Replica;
+pub use rows::kind_name;
 pub use schema::{PARTITION_S_DEFAULT, SCHEMA_VERSION, is_migrated, migrate};
 pub use source::{BlockSource, PostgresSource, ReaderSource, SeparateSource, WalStatus};
 pub use target::{Position, position, reset};

@@ -179,7 +179,8 @@ impl UpdatedAccounts {
 }
 
 /// The value of a row's `kind` column.
-fn kind_name(row: &Row) -> &'static str {
+#[must_use]
+pub fn kind_name(row: &Row) -> &'static str {
     let flags = row.transfer.flags;
     if row.kind == RowKind::Expired {
         "expiry"

@@ -9,6 +9,7 @@
 
 mod archiver;
 mod base_backup;
+mod bucket;
 mod bundle;
 mod catalog;
 mod chain;
@@ -37,6 +38,7 @@ mod transport;
 
 pub use archiver::{Archiver, UploadSummary};
 pub use base_backup::{BackupChecker, BaseBackup, is_valid_backup_name};
+pub use bucket::Bucket;
 pub use bundle::{BundleState, DecryptedBundle, RecoveryBundle};
 pub use chain::{BlockAtTime, Chain};
 pub use completeness::CompletenessRecord;

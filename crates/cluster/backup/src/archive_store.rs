@@ -53,7 +53,8 @@ impl StoreArgs {
         Ok(Arc::new(Store::open(&self.archive_location(url))?))
     }
 
-    fn archive_location(&self, url: &str) -> ArchiveLocation {
+    /// The location at `url`, which may also be the path of an existing directory.
+    pub fn archive_location(&self, url: &str) -> ArchiveLocation {
         let path = Path::new(url);
         let url = match !url.contains("://") && path.is_dir() {
             true => format!("file://{}", absolute_path(path).display()),

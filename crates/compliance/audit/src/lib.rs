@@ -58,6 +58,7 @@ pub struct Trail {
     name: String,
     /// False on a read-only view, which never commits records.
     is_started: AtomicBool,
+    has_recorded_export: AtomicBool,
     intents: Mutex<intents::Intents>,
     recorder: Mutex<recorder::Recorder>,
     spool: Mutex<spool::Spool>,
@@ -95,6 +96,7 @@ impl Trail {
                 (None, shard) => format!("standalone-{shard}"),
             },
             is_started: AtomicBool::new(false),
+            has_recorded_export: AtomicBool::new(false),
             intents: Mutex::default(),
             recorder: Mutex::default(),
             spool: Mutex::new(spool::Spool::new(node.directory().join("audit-spool"))),

@@ -1,7 +1,7 @@
 //! Collects records in memory, and counts anonymous refusals so that strangers cannot fill the journal.
 
 use crate::{SECOND_NS, Trail, lock};
-use evidence::record::{NODE_STARTED, NODE_STOPPED, OK, Record, Subject};
+use evidence::record::{NODE_STARTED, NODE_STOPPED, OK, PARQUET_EXPORT_ENABLED, Record, Subject};
 use ipnet::IpNet;
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -153,6 +153,18 @@ impl Trail {
         if self.is_enabled() {
             self.record(&node_record(NODE_STARTED));
         }
+    }
+
+    /// Records that this process exports history as Parquet, at the first call while the trail is on. Returns whether the
+    /// record is durable, or not needed.
+    pub fn record_parquet_export(&self) -> bool {
+        if !self.is_enabled() {
+            return true;
+        }
+        if !self.has_recorded_export.swap(true, Ordering::Relaxed) {
+            self.record(&node_record(PARQUET_EXPORT_ENABLED));
+        }
+        !self.has_unsynced_records() || self.sync_records()
     }
 
     /// Whether the trail is on, and this process commits records. Does not block.

@@ -14,11 +14,13 @@ pub enum Interface {
     Grpc,
     /// The PostgreSQL journal and the SQL projection.
     Sql,
+    /// The Parquet export.
+    Parquet,
 }
 
 impl Interface {
     /// Every interface.
-    pub const ALL: [Self; 3] = [Self::Rest, Self::Grpc, Self::Sql];
+    pub const ALL: [Self; 4] = [Self::Rest, Self::Grpc, Self::Sql, Self::Parquet];
 
     /// The name in the table.
     #[must_use]
@@ -27,6 +29,7 @@ impl Interface {
             Self::Rest => "rest",
             Self::Grpc => "grpc",
             Self::Sql => "sql",
+            Self::Parquet => "parquet",
         }
     }
 }

@@ -16,6 +16,8 @@ pub const BATCH_OPERATIONS: [&str; 2] = ["createTransfers", "submit"];
 pub const NODE_STARTED: &str = "nodeStarted";
 /// The operation of the last record that a node makes before a clean shutdown.
 pub const NODE_STOPPED: &str = "nodeStopped";
+/// The operation of the record that a node makes before it may export history as Parquet.
+pub const PARQUET_EXPORT_ENABLED: &str = "parquetExportEnabled";
 
 /// What an id in a record identifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -541,6 +541,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         shard_layout: topology::ShardLayout::Separate,
         pre_promote: None,
         tls12_issuers: Vec::new(),
+        parquet: None,
         privacy: None,
         webhooks: None,
         witnesses: None,

@@ -89,7 +89,7 @@ pub(crate) fn unit_settings(topology: &Topology, host: &Host, kind: ProcessKind)
     }
 }
 
-/// The directories of the archive, the drills and the account keys.
+/// The directories of the archive, the drills, the Parquet export and the account keys.
 fn shared_directories(topology: &Topology) -> impl Iterator<Item = PathBuf> {
     let archive = topology.archive.as_ref();
     let drills = archive.and_then(|it| match &it.drill {
@@ -100,6 +100,7 @@ fn shared_directories(topology: &Topology) -> impl Iterator<Item = PathBuf> {
         .map(|it| &it.url)
         .into_iter()
         .chain(archive.and_then(|it| it.second.as_ref()).map(|it| &it.url))
+        .chain(topology.parquet.iter().map(|it| &it.url))
         .chain(topology.privacy.iter().map(|it| &it.key_store));
     let stores = stores.map(|url| PathBuf::from(url.strip_prefix("file://").unwrap_or(url)));
     stores.filter(|path| path.is_absolute()).chain(drills)

@@ -32,6 +32,7 @@ mod monitor;
 mod monitoring_access;
 mod network;
 mod packed;
+mod parquet;
 mod pgbackrest;
 mod pod_sites;
 pub mod postgres_version;
@@ -77,6 +78,7 @@ pub use monitor::{MailServer, Monitor, MonitorPorts, Receiver, RemoteWrite, Seve
 pub use monitoring_access::MonitoringAccess;
 pub use network::{AddressRange, Network};
 pub use packed::HostBundle;
+pub use parquet::check_parquet_url;
 pub use pgbackrest::PgBackRest;
 pub use privacy::Privacy;
 pub use projection_server::{ProjectionServer, SchemaOwner};

@@ -179,7 +179,7 @@ impl Topology {
             site.nodes &= region.kind == RegionKind::Edge;
             site.autoscale = None;
             (site.projection, site.sentinel) = (false, false);
-            (site.archive, site.pgbackrest) = (None, None);
+            (site.archive, site.pgbackrest, site.parquet) = (None, None, None);
             site.durability = Durability {
                 mode: DurabilityMode::Local,
                 copies: 1,

@@ -15,16 +15,20 @@ impl ArchiveAddress<'_> {
     /// # Errors
     /// [`TopologyError`] for `archive.second.url`.
     pub fn check_independent(&self, second: &ArchiveAddress<'_>) -> Result<(), TopologyError> {
-        let overlaps = match (self.directory(), second.directory()) {
-            (Some(first), Some(second)) => first.starts_with(&second) || second.starts_with(&first),
-            (None, None) => self.bucket() == second.bucket(),
-            _ => false,
-        };
-        if overlaps {
+        if self.overlaps(second) {
             let problem = "must not share a bucket name or a directory with archive.url";
             return Err(TopologyError::field("archive.second.url", problem));
         }
         Ok(())
+    }
+
+    /// Whether both are in one bucket, or one directory contains the other.
+    pub(crate) fn overlaps(&self, other: &ArchiveAddress<'_>) -> bool {
+        match (self.directory(), other.directory()) {
+            (Some(first), Some(second)) => first.starts_with(&second) || second.starts_with(&first),
+            (None, None) => self.bucket() == other.bucket(),
+            _ => false,
+        }
     }
 
     fn directory(&self) -> Option<PathBuf> {

@@ -100,6 +100,9 @@ pub struct Topology {
     /// Where the nodes send request traces. Default: no tracing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traces: Option<Traces>,
+    /// Where the writers export history as Parquet. Default: nowhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parquet: Option<crate::Archive>,
     /// Where the nodes keep the account keys. Default: nowhere, so privacy cannot be enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub privacy: Option<crate::Privacy>,

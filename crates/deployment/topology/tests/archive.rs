@@ -67,6 +67,32 @@ fn pruning_needs_two_independent_archives() {
     }
 }
 
+#[test]
+fn a_parquet_export_reaches_the_nodes_and_stays_apart_from_the_archives() {
+    let config = |parquet: &str| {
+        node_config(&format!(
+            "[archive]\nurl = 's3://bank/a'\nsecond = {{ url = 'file:///vault' }}\n[parquet]\n{parquet}"
+        ))
+    };
+    let accepted = "url = 's3://history'\ninterval = '1m'\ncredentials_file = '/credentials'";
+    assert_eq!(
+        config(accepted).unwrap()["parquet"],
+        toml::Value::Table(accepted.parse().unwrap())
+    );
+    for (parquet, field) in [
+        ("url = 's3://bank/history'", "parquet.url"),
+        ("url = 'file:///vault/history'", "parquet.url"),
+        ("url = '/history'", "parquet.url"),
+        ("url = 's3://history'\ninterval = '2h'", "parquet.interval"),
+        ("url = 's3://history'\ndrill = false", "parquet"),
+    ] {
+        assert!(config(parquet).unwrap_err().contains(field), "{parquet}");
+    }
+    let mut pods = crate::support::pods();
+    pods.parquet = Some(toml::from_str("url = 's3://history'").unwrap());
+    assert!(pods.check().unwrap_err().to_string().contains("parquet"));
+}
+
 const ARCHIVE_TOML: &str = "[archive]\nurl = \"s3://bank\"\nendpoint = \"https://localhost:9000\"\n";
 
 #[test]

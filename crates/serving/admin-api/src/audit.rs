@@ -17,7 +17,7 @@ use api_types::values::{ShortText, Uint64};
 use audit::{FoundRecord, SearchCursor, SearchQuery, Trail};
 use auth::Permission;
 use controls::{AuditSettings, Setting, Witness};
-use evidence::record::{NODE_STARTED, NODE_STOPPED, SubjectKind};
+use evidence::record::{NODE_STARTED, NODE_STOPPED, PARQUET_EXPORT_ENABLED, SubjectKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -349,7 +349,7 @@ fn parse_search(state: &ApiState, query: Option<&str>) -> Result<SearchQuery, Ap
     // An empty token asks for the first page. An empty filter is not ignored, because that would list unrelated records.
     let page = page.filter(|token| !token.is_empty());
     let is_operation = |name: &str| {
-        [NODE_STARTED, NODE_STOPPED].contains(&name)
+        [NODE_STARTED, NODE_STOPPED, PARQUET_EXPORT_ENABLED].contains(&name)
             || state.operations.iter().any(|it| it.action.name == name)
     };
     let limit = parse("limit", limit, "must be from 1 to 1000", |text| {

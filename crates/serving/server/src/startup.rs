@@ -194,6 +194,7 @@ impl Server {
             archiving = Some(started);
             tasks.spawn(drills)?;
         }
+        crate::parquet::start(config, &node, member.as_ref(), &mut api_config, &mut tasks)?;
         // By now, the archive has said whether a restored ledger has replaced this one.
         node.resume_schedule();
         api_config.monitoring = Arc::new(monitored);

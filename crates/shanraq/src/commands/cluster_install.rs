@@ -80,8 +80,8 @@ pub fn run(args: &InstallArgs) -> Result<()> {
         topology::postgres_version::require_same_as_data(programs, &host.directories.postgres())?;
     }
     packed.install(host)?;
-    let archive = topology.archive.as_ref();
-    if let Some(file) = archive.and_then(|archive| archive.credentials_file.as_ref()) {
+    let stores = topology.archive.iter().chain(&topology.parquet);
+    for file in stores.filter_map(|store| store.credentials_file.as_ref()) {
         // Nodes read this file to authenticate to the object store.
         host::set_owner(file, &host::lookup_user(topology.node_user().as_str())?)?;
     }

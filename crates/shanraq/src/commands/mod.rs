@@ -59,6 +59,7 @@ pub mod logs_serve;
 pub mod man;
 pub mod migrate;
 pub mod monitor_api;
+pub mod parquet;
 pub mod payment_file;
 pub mod period;
 pub mod person;

@@ -13,6 +13,7 @@ mod uploading;
 pub use self::config::ArchiveConfig;
 use self::metrics::ArchiveMetrics;
 pub use self::succession::reclaim;
+pub use self::uploading::is_confirmed_writer;
 use crate::settings::BackupSettings;
 use anyhow::{Context, Result, bail};
 use archive::{ArchiveError, ArchiveLocation, BaseBackup, Store, Timeline};

@@ -252,7 +252,8 @@ impl BackgroundTask for SettledTimeTask {
     }
 }
 
-fn is_confirmed_writer(members: &Weak<dyn ClusterView>) -> bool {
+/// Whether the cluster confirms, after this call began, that this node is its writer. Blocks for a few seconds at most.
+pub fn is_confirmed_writer(members: &Weak<dyn ClusterView>) -> bool {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let (Some(members), Ok(runtime)) = (members.upgrade(), runtime) else {
         return false;

@@ -3,6 +3,7 @@
 //! Each reader panics on syntax that it does not know, so that a field cannot be overlooked.
 
 mod openapi;
+mod parquet;
 mod protobuf;
 mod sql;
 
@@ -43,6 +44,10 @@ pub fn fields_of(interface: Interface) -> Fields {
         .iter()
         .flat_map(|directory| sql::fields(&read_all(directory, "sql").join("\n")))
         .collect(),
+        Interface::Parquet => read_all("crates/banking/parquet-export/src", "schema")
+            .iter()
+            .flat_map(|text| parquet::fields(text))
+            .collect(),
     };
     assert!(!fields.is_empty(), "no {} field was found", interface.name());
     fields

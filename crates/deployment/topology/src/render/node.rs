@@ -65,7 +65,7 @@ silent_after_ms = 1200
 [log]
 level = \"info\"
 format = \"ecs\"
-{access}{archive}{privacy}{outbound}{traces}{tls}",
+{access}{archive}{parquet}{privacy}{outbound}{traces}{tls}",
         database = topology.database_name(),
         ledger = topology.ledger_name(),
         advertise = host_port(host, topology.ports.node),
@@ -76,6 +76,7 @@ format = \"ecs\"
         },
         access = access_table(topology, secrets),
         archive = optional_table("archive", node_archive(topology).as_ref()),
+        parquet = optional_table("parquet", topology.parquet.as_ref()),
         privacy = optional_table("privacy", topology.privacy.as_ref()),
         outbound = outbound_tables(topology),
         traces = optional_table("traces", topology.traces.as_ref()),

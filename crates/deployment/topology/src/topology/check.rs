@@ -50,6 +50,7 @@ impl Topology {
         crate::monitor::check(self)?;
         self.archive.iter().try_for_each(|it| it.check_table("archive"))?;
         crate::second_archive::check(self)?;
+        crate::parquet::check(self)?;
         crate::check_tls12_issuers("tls12_issuers", &self.tls12_issuers)?;
         self.webhooks.as_ref().map(crate::Webhooks::check).transpose()?;
         self.witnesses

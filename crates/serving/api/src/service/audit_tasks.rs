@@ -11,6 +11,7 @@ use axum::extract::{Request, State};
 use axum::http::{StatusCode, Version};
 use controls::ExternalSubject;
 use node::WriterLocation;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -128,6 +129,9 @@ impl ApiState {
             if self.config.enables_audit {
                 trail.enable_by_default();
             }
+        }
+        if let Some(is_audited) = &self.config.is_export_audited {
+            is_audited.fetch_or(trail.record_parquet_export(), Ordering::Relaxed);
         }
         Ok(trail.maintain()?)
     }

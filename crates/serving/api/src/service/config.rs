@@ -59,6 +59,8 @@ pub struct ApiConfig {
     pub is_read_only: bool,
     /// Whether the writer turns the audit trail on if nobody has ever set it. Default: false.
     pub enables_audit: bool,
+    /// If the node exports history as Parquet: set once the audit trail says so, or is off. Default: it does not.
+    pub is_export_audited: Option<Arc<std::sync::atomic::AtomicBool>>,
     /// The routes of the web console. Default: none.
     pub console: Option<axum::Router>,
     /// How the node reaches other shards. Default: it cannot.
@@ -123,6 +125,7 @@ impl Default for ApiConfig {
             monitoring: Arc::new(Standalone),
             is_read_only: false,
             enables_audit: false,
+            is_export_audited: None,
             console: None,
             shards: None,
             writer_refusal: None,

@@ -50,6 +50,8 @@ pub struct Config {
     pub shard: Option<ShardConfig>,
     /// Where the journal is archived. If unset, it is not archived.
     pub archive: Option<ArchiveConfig>,
+    /// Where history is exported as Parquet. If unset, it is not exported.
+    pub parquet: Option<crate::parquet::ParquetConfig>,
     /// Where the account keys are kept. If unset, privacy cannot be enabled.
     pub privacy: Option<topology::Privacy>,
     /// Where webhooks may be sent. Default: nowhere.
@@ -302,6 +304,7 @@ impl Config {
             );
         }
         self.check_archive()?;
+        self.parquet.iter().try_for_each(|it| it.check(self))?;
         self.check_shard()?;
         self.key_store().context("privacy.key_store")?;
         if let Some(traces) = &self.traces {

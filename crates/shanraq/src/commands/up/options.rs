@@ -7,6 +7,7 @@ use connect::Tls;
 use remote::admin_client::AdminClient;
 use serde_json::json;
 use server::config::Config;
+use server::parquet::ParquetConfig;
 use service::log_config::LogConfig;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -42,8 +43,18 @@ pub(super) fn configuration(args: &UpArgs) -> Result<Config> {
     if let Some(directory) = &args.archive {
         add_archive(&mut config, &absolute_path(directory)).context("--archive")?;
     }
+    if let Some(directory) = &args.parquet {
+        ensure!(
+            config.parquet.is_none(),
+            "--parquet: the configuration file already has a [parquet] table"
+        );
+        config.parquet = Some(ParquetConfig::in_directory(directory));
+    }
     args.key_store.apply_to(&mut config);
     config.check()?;
+    if let Some(directory) = &args.parquet {
+        prepare_directory(&config, directory).context("--parquet")?;
+    }
     Ok(config)
 }
 
@@ -56,6 +67,13 @@ fn add_archive(config: &mut Config, directory: &Path) -> Result<()> {
         !directory.starts_with(absolute_path(&config.node.directory)),
         "must be outside the data directory"
     );
+    prepare_directory(config, directory)?;
+    let url = format!("file://{}", directory.display());
+    config.archive = Some(serde_json::from_value(json!({ "url": url }))?);
+    Ok(())
+}
+
+fn prepare_directory(config: &Config, directory: &Path) -> Result<()> {
     // For an existing ledger, a missing directory may be a disk that is not mounted.
     if !has_entries(&config.node.directory)? {
         std::fs::create_dir_all(directory)?;
@@ -65,8 +83,6 @@ fn add_archive(config: &mut Config, directory: &Path) -> Result<()> {
         "{} does not exist; create or mount it",
         directory.display()
     );
-    let url = format!("file://{}", directory.display());
-    config.archive = Some(serde_json::from_value(json!({ "url": url }))?);
     Ok(())
 }
 

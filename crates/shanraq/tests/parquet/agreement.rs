@@ -1,6 +1,6 @@
 //! DuckDB with the guide's queries, the SQL tables and the API give the same totals.
 
-use super::{open_accounts, send, start, transfer};
+use super::{count_rows, open, open_accounts, send, start, transfer};
 use crate::on_postgres::support::{DATABASE, Fixture};
 use harness::binary::CommandOutput;
 use harness::environment::{Control, Environment, Layout};
@@ -84,6 +84,7 @@ fn assert_agreement(environment: &mut Environment, postgres: &Fixture) {
         let rows: Vec<String> = serde_json::from_value(duckdb(environment, &[])[2].take()).ok()?;
         Some(api_totals(environment)).filter(|it| *it == sorted(rows.into_iter()))
     });
+    eventually(|| count_rows(&open(&environment.path("history"))).is_ok());
     environment.while_stopped(|environment| {
         assert_eq!(sql_totals(environment, postgres), totals);
         let report = environment.run_offline("node parquet verify --json --config node.toml --dir data");
@@ -165,7 +166,7 @@ fn duckdb_sql_and_the_api_agree_after_kills_and_a_restore() {
             "select kind, amount, debit_debits_posted_low, credit_credits_posted_low from transfers where shard = 1 order by timestamp_ns",
             "select user_data_64, user_data_128, credit_credits_posted_high from transfers where ledger = 2",
             "select sum(amount) from transfers where ledger = 2",
-            &format!("select count(*) from transfers where transfers::text like '%{NAME}%'"),
+            &format!("select count(*) from 'history/transfers/*/*.parquet' t where t::text like '%{NAME}%'"),
         ],
     );
     let turnover = results[1].as_array().unwrap().iter();

@@ -45,11 +45,11 @@ fn default_interval() -> SignedDuration {
 }
 
 impl ParquetConfig {
-    /// The default settings for a directory.
+    /// The settings of `shanraq up --parquet`, whose user waits to see the result.
     pub fn in_directory(directory: &Path) -> Self {
         Self {
             place: ArchiveLocation::from_url(&format!("file://{}", absolute_path(directory).display())),
-            interval: default_interval(),
+            interval: SignedDuration::from_secs(10),
         }
     }
 

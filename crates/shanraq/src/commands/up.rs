@@ -44,7 +44,7 @@ pub struct UpArgs {
     /// Back up continuously to this directory. Pass it on every start.
     #[arg(long, value_name = "DIRECTORY")]
     archive: Option<PathBuf>,
-    /// Export history continuously to this directory, as unencrypted Parquet files. Pass it on every start.
+    /// Export history to this directory every 10 seconds, as unencrypted Parquet files. Pass it on every start.
     #[arg(long, value_name = "DIRECTORY")]
     parquet: Option<PathBuf>,
     /// Configuration file (TOML) of a standalone node without TLS. Command-line flags override it.

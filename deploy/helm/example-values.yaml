@@ -21,6 +21,7 @@ postgres:
 node: { cpuMillicores: 2000, memoryMi: 4096 }
 reader: { replicas: 4, cpuMillicores: 1000 }
 projection: { replicas: 2, cpuMillicores: 500 }
+projectionServer: { hosts: ["localhost:6543"], database: books, user: projector, owner: shanraq_owner, secret: books }
 monitor: { replicas: 2 }
 
 secrets: { initial: ledger-keys }

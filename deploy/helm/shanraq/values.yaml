@@ -84,6 +84,22 @@ projection:
   cpuMillicores: 100
   memoryMi: 1024
 
+# Puts the SQL tables on a PostgreSQL server that you operate. With regions, each has its own, as `projectionHosts` in its site.
+projectionServer:
+  # Each as host:port. Empty: the tables are in the journal's database.
+  hosts: []
+  # Shard N uses the database with the suffix _N.
+  database: ""
+  user: ""
+  # The login that creates and migrates the schema. Empty: you do that.
+  owner: ""
+  # An existing Secret with `password`, `authorities.pem` and, with `owner`, `owner-password`.
+  secret: ""
+  # The span of a partition, if `owner` creates the schema. Null: 30 days.
+  partitionSeconds: null
+  # Rebuilds the tables when a restore or a region failover has discarded history that they hold.
+  automaticRebuild: true
+
 # The probe and the incident monitor. They run only with `monitoring.enabled`.
 monitor:
   replicas: 1

@@ -14,6 +14,19 @@ SQL projection:
   groups: { projection: {} }
   values: { projection: { replicas: 1 } }
   evidence: projector.password
+SQL projection on a separate server:
+  topology:
+    projection: true
+    projection_server:
+      { hosts: &books ["localhost:6543"], database: books, user: projector, password_file: /etc/books/password, authorities: /etc/books/ca.pem,
+        owner: { user: shanraq_owner, password_file: /etc/books/owner } }
+  groups: { projection: {} }
+  kubernetes: { projection_secret: books }
+  values:
+    shards: 2
+    projection: { replicas: 1 }
+    projectionServer: &server { hosts: *books, database: books, user: projector, owner: shanraq_owner, secret: books }
+  evidence: separate_server = true
 Erasure, with keys in Vault:
   topology: { privacy: { key_store: &store "https://127.0.0.1:8200/accounts/main", vault_token_file: /etc/vault/token } }
   values: { reader: { replicas: 1 }, privacy: { keyStore: *store, auth: kubernetes, role: ledger, secret: vault, privateCa: true } }
@@ -63,9 +76,14 @@ Regions:
     shards: 2
     archive: { settings: *archive, secret: archive }
     monitoring: { enabled: true, prometheus: *prometheus }
+    projection: { replicas: 1 }
+    projectionServer: *server
     regions:
       own: east
-      sites: [{ name: east, network: 192.0.2.0/24 }, { name: west, network: 198.51.100.0/24 }, { name: third, kind: witness, network: 203.0.113.0/24 }]
+      sites:
+        - { name: east, network: 192.0.2.0/24 }
+        - { name: west, network: 198.51.100.0/24, projectionHosts: ["localhost:6544"] }
+        - { name: third, kind: witness, network: 203.0.113.0/24 }
       peers: [{ podSelector: {} }]
   evidence: "[cluster.regions]"
   refusals: [regions]

@@ -13,8 +13,7 @@ use ledger::{
     Outcome, TimestampNs, Transfer, TransferId,
 };
 use projection::{
-    BlockSource, ConnectOptions, Metrics, Projector, ProjectorOptions, ReaderSource, Secret, SeparateSource,
-    migrate, run,
+    BlockSource, ConnectOptions, Metrics, Projector, ProjectorOptions, ReaderSource, Secret, migrate, run,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -81,8 +80,9 @@ fn catch_up(transfers: u64, accounts: u64, has_retention: bool) {
         // A past time at which a partition begins.
         let start_ns = 1_600_000_000_000_000_000;
         let mut writer = LoadGenerator::new(&path, accounts, Some(start_ns));
-        let source = open_source(writer.journal.reader(), is_separate);
-        let mut projector = Projector::open(source, &target, Arc::default()).expect("the projector opens");
+        let source = Box::new(ReaderSource(writer.journal.reader()));
+        let mut projector = Projector::open(source, &target, &options(is_separate), Arc::default())
+            .expect("the projector opens");
         let rows_max = ProjectorOptions::default().step_rows_max;
         while projector.step(rows_max).expect("the step succeeds").blocks > 0 {}
         while writer.next_id <= transfers {
@@ -132,10 +132,10 @@ fn catch_up(transfers: u64, accounts: u64, has_retention: bool) {
     }
 }
 
-fn open_source(reader: Arc<dyn journal::BlockReader>, is_separate: bool) -> Box<dyn BlockSource> {
-    match is_separate {
-        true => Box::new(SeparateSource(ReaderSource(reader))),
-        false => Box::new(ReaderSource(reader)),
+fn options(has_separate_tables: bool) -> ProjectorOptions {
+    ProjectorOptions {
+        has_separate_tables,
+        ..ProjectorOptions::default()
     }
 }
 
@@ -147,7 +147,7 @@ fn follow(rate: u64, seconds: u64, accounts: u64, partition_s: Option<u64>) {
     let should_stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let projection = scope.spawn(|| {
-            let source = || Ok(open_source(journal_reader.clone(), partition_s.is_some()));
+            let source = || Ok(Box::new(ReaderSource(journal_reader.clone())) as Box<dyn BlockSource>);
             let wait = |time| {
                 std::thread::sleep(time);
                 !should_stop.load(Ordering::SeqCst)
@@ -156,7 +156,7 @@ fn follow(rate: u64, seconds: u64, accounts: u64, partition_s: Option<u64>) {
             run(
                 source,
                 &target,
-                ProjectorOptions::default(),
+                &options(partition_s.is_some()),
                 &metrics,
                 wait,
                 |_| {},

@@ -87,6 +87,11 @@ impl Metrics {
         self.set_caught_up(true);
     }
 
+    /// Records that the journal has not shown the tables' last block yet, so that they may hold lost history.
+    pub(crate) fn record_unverified(&self) {
+        self.set_caught_up(false);
+    }
+
     pub(crate) fn record_check(&self, differs: bool) {
         self.checks.fetch_add(1, Relaxed);
         self.differs_from_ledger.store(differs, Relaxed);

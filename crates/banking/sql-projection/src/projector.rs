@@ -5,6 +5,7 @@
 
 use crate::burst::{self, JournalSample};
 use crate::check::{CheckResult, Pass};
+use crate::lineage::{check_lineage, is_same_ledger, journal_mismatch};
 use crate::metrics::now_ns;
 use crate::pace::PartitionPace;
 use crate::pruner::BackgroundPruner;
@@ -30,6 +31,8 @@ pub struct Projector {
     position: Position,
     changes: TableChanges,
     metrics: Arc<Metrics>,
+    /// Whether the tables are on a server of their own, whose WAL does not delay the journal's.
+    is_separate: bool,
     /// Whether the journal's block at the tables' height was checked against their hash since startup.
     is_lineage_checked: bool,
     throttle: WalThrottle,
@@ -67,31 +70,35 @@ impl Projector {
     pub fn open(
         source: Box<dyn BlockSource>,
         target: &ConnectOptions,
+        options: &ProjectorOptions,
         metrics: Arc<Metrics>,
     ) -> Result<Self, ProjectionError> {
-        Self::from_candidate(source, CandidateSession::open(target)?, target, metrics)
+        let candidate = CandidateSession::open(target, options.region.as_deref())?;
+        Self::from_candidate(source, candidate, target, options, metrics)
     }
 
     fn from_candidate(
         mut source: Box<dyn BlockSource>,
         candidate: CandidateSession,
-        options: &ConnectOptions,
+        connect_options: &ConnectOptions,
+        options: &ProjectorOptions,
         metrics: Arc<Metrics>,
     ) -> Result<Self, ProjectionError> {
-        let is_separate = source.has_separate_tables();
+        let is_separate = options.has_separate_tables;
         let target = TableWriter::open(candidate, is_separate)?;
         let (position, replica) = target.load()?;
         metrics.record_position(&position);
-        let throttle = WalThrottle::new(source.wal_status()?.is_some());
+        let throttle = WalThrottle::new(!is_separate && source.wal_status()?.is_some());
         Ok(Self {
             pace: PartitionPace::new(target.partition_ns()),
-            pruner: is_separate.then(|| BackgroundPruner::new(options.clone())),
+            pruner: is_separate.then(|| BackgroundPruner::new(connect_options.clone())),
             source,
             target,
             replica,
             position,
             changes: TableChanges::default(),
             metrics,
+            is_separate,
             is_lineage_checked: false,
             throttle,
             check_pass: Pass::default(),
@@ -124,69 +131,89 @@ impl Projector {
     ) -> Result<Option<StepResult>, ProjectionError> {
         let started = Instant::now();
         let rows_max = rows_max.min(self.throttle.step_rows()) as u64;
-        let mut head = self.source.refresh()?;
-        self.check_lineage(head)?;
-        self.changes.clear();
+        let (head, newest) = self.find_final_blocks()?;
         let accounts_before = self.replica.account_count();
-        let next_height = Height(self.position.height.0 + 1);
-        let newest = match next_height <= head {
-            true => Vec::new(),
-            false => self.source.newest_final_blocks(self.position.height)?,
+        let Some(blocks) = self.apply_blocks(head, newest, rows_max, may_continue)? else {
+            return Ok(None);
         };
-        head = newest
-            .last()
-            .map_or(head, |it| it.height)
-            .max(self.position.height);
-        // Borrow the fields separately, so that the others can be modified during the scan.
-        let Self {
-            source,
-            replica,
-            changes,
+        if blocks > 0 {
+            self.commit(accounts_before, started)?;
+        }
+        let position = self.position;
+        match self.is_lineage_checked {
+            true => self
+                .metrics
+                .record_step(&position, head, blocks, started.elapsed()),
+            false => self.metrics.record_unverified(),
+        }
+        if self.target.stages_partitions() {
+            self.metrics.record_pace(&position, self.pace.planned_lag());
+        }
+        Ok(Some(StepResult {
             position,
-            target,
-            pace,
-            metrics,
-            ..
-        } = &mut *self;
-        let scanned = (next_height <= head && newest.is_empty()).then(|| source.reader().scan(next_height));
-        let (mut applied_blocks, mut last_time) = (0, position.timestamp);
+            head,
+            blocks,
+        }))
+    }
+
+    /// Returns the last final height. If the reader has nothing new, also returns the blocks up to it.
+    fn find_final_blocks(&mut self) -> Result<(Height, Vec<Block>), ProjectionError> {
+        let (head, height) = (self.source.refresh()?, self.position.height);
+        // Later blocks are checked through the hash chain.
+        self.is_lineage_checked =
+            self.is_lineage_checked || check_lineage(&mut *self.source, &self.position)?;
+        if head > height {
+            return Ok((head, Vec::new()));
+        }
+        let newest = self.source.newest_final_blocks(height)?;
+        Ok((newest.last().map_or(height, |it| it.height), newest))
+    }
+
+    /// Applies the blocks of one step, and returns their number, or `None` if `may_continue` has stopped it. The rows of a staged
+    /// partition are written as they accumulate.
+    fn apply_blocks(
+        &mut self,
+        head: Height,
+        newest: Vec<Block>,
+        rows_max: u64,
+        may_continue: &mut dyn FnMut() -> bool,
+    ) -> Result<Option<u64>, ProjectionError> {
+        self.changes.clear();
+        let (accounts_before, is_staging) = (self.replica.account_count(), self.target.stages_partitions());
+        let next_height = Height(self.position.height.0 + 1);
+        let scanned =
+            (next_height <= head && newest.is_empty()).then(|| self.source.reader().scan(next_height));
+        let (mut applied_blocks, mut last_time) = (0, self.position.timestamp);
         for block in scanned.into_iter().flatten().chain(newest.into_iter().map(Ok)) {
             let block = block?;
             let time = block.last_event_timestamp();
-            if target.stages_partitions() && pace.partition_of(time) > pace.partition_of(last_time) {
-                let is_full =
-                    changes.transfer_count() >= rows_max || target.staged_count() >= STAGED_PARTITIONS_MAX;
-                // The pace can judge a span only once its last step is recorded.
-                let is_current = pace.partition_of(time) >= pace.partition_of(TimestampNs(now_ns()));
-                if applied_blocks > 0 && (is_full || is_current)
-                    || pace.should_wait(time, TimestampNs(now_ns()))
-                {
-                    break;
-                }
+            let begins_partition = self.pace.partition_of(time) > self.pace.partition_of(last_time);
+            if is_staging && begins_partition && self.ends_before_partition(time, applied_blocks, rows_max) {
+                break;
             }
             apply_block(
-                replica,
-                changes,
-                position,
+                &mut self.replica,
+                &mut self.changes,
+                &self.position,
                 accounts_before,
-                target.partition_ns(),
+                self.target.partition_ns(),
                 &block,
             )?;
             (applied_blocks, last_time) = (applied_blocks + 1, time);
-            let has_many_partitions =
-                target.stages_partitions() && changes.partitions.len() > STAGED_PARTITIONS_MAX;
-            if changes.transfers.row_count() < rows_max && !has_many_partitions {
+            let has_many_partitions = is_staging && self.changes.partitions.len() > STAGED_PARTITIONS_MAX;
+            if self.changes.transfers.row_count() < rows_max && !has_many_partitions {
                 continue;
             }
-            if !target.stages_partitions() {
+            if !is_staging {
                 break;
             }
-            target.write_transfers(position, changes, &mut |rows| {
-                metrics.set_watchdog(STEP_TIMEOUT);
-                Ok(rows.min(BATCH_ROWS_MAX))
-            })?;
-            if !(1..=STAGED_PARTITIONS_MAX).contains(&target.staged_count())
-                || changes.transfer_count() >= STAGED_ROWS_MAX
+            self.target
+                .write_transfers(&self.position, &mut self.changes, &mut |rows| {
+                    self.metrics.set_watchdog(STEP_TIMEOUT);
+                    Ok(rows.min(BATCH_ROWS_MAX))
+                })?;
+            if !(1..=STAGED_PARTITIONS_MAX).contains(&self.target.staged_count())
+                || self.changes.transfer_count() >= STAGED_ROWS_MAX
             {
                 break;
             }
@@ -194,25 +221,29 @@ impl Projector {
                 return Ok(None);
             }
         }
-        if applied_blocks > 0 {
-            self.commit(accounts_before, started)?;
-        }
-        self.metrics
-            .record_step(&self.position, head, applied_blocks, started.elapsed());
-        if self.target.stages_partitions() {
-            self.metrics.record_pace(&self.position, self.pace.planned_lag());
-        }
-        Ok(Some(StepResult {
-            position: self.position,
-            head,
-            blocks: applied_blocks,
-        }))
+        Ok(Some(applied_blocks))
+    }
+
+    /// Whether a step that stages partitions leaves the one of `time` to a later step.
+    fn ends_before_partition(&self, time: TimestampNs, applied_blocks: u64, rows_max: u64) -> bool {
+        let now = TimestampNs(now_ns());
+        let is_full =
+            self.changes.transfer_count() >= rows_max || self.target.staged_count() >= STAGED_PARTITIONS_MAX;
+        // The pace can judge a span only once its last step is recorded.
+        let is_current = self.pace.partition_of(time) >= self.pace.partition_of(now);
+        applied_blocks > 0 && (is_full || is_current) || self.pace.should_wait(time, now)
     }
 
     fn commit(&mut self, accounts_before: u32, started: Instant) -> Result<(), ProjectionError> {
         self.changes.finish(&self.replica, accounts_before);
         let (source, throttle, metrics) = (&mut *self.source, &mut self.throttle, &*self.metrics);
-        let mut reserve_rows = |wanted_rows| wait_for_capacity(wanted_rows, source, throttle, metrics);
+        let mut reserve_rows = |wanted_rows: usize| match self.is_separate {
+            true => {
+                metrics.set_watchdog(STEP_TIMEOUT);
+                Ok(wanted_rows.min(BATCH_ROWS_MAX))
+            }
+            false => wait_for_capacity(wanted_rows, source, throttle, metrics),
+        };
         self.target
             .write_transfers(&self.position, &mut self.changes, &mut reserve_rows)?;
         let was_staged = self.target.staged_count() > 0;
@@ -271,7 +302,7 @@ impl Projector {
     /// One step of [`run`], with its pruning, its check and the wait for the next. Returns whether to continue.
     fn run_cycle(
         &mut self,
-        options: ProjectorOptions,
+        options: &ProjectorOptions,
         check_due_at: &mut Instant,
         wait: &mut impl FnMut(Duration) -> bool,
         on_step: &mut impl FnMut(&StepResult),
@@ -320,7 +351,9 @@ impl Projector {
             head: step.head,
             wal_bytes: 0,
         };
-        while let Some(wal) = self.source.wal_status()? {
+        while !self.is_separate
+            && let Some(wal) = self.source.wal_status()?
+        {
             let later = JournalSample {
                 head: self.source.refresh()?,
                 at: Instant::now(),
@@ -340,25 +373,22 @@ impl Projector {
         Ok(wait(Duration::ZERO))
     }
 
-    /// Checks once, as soon as the journal shows it, that the block at the tables' height is the one that was
-    /// projected. Later blocks are checked through the hash chain.
-    fn check_lineage(&mut self, head: Height) -> Result<(), ProjectionError> {
-        let height = self.position.height;
-        if self.is_lineage_checked || height == Height(0) {
-            return Ok(());
+    /// Empties the tables if `failure` means that their ledger has lost history. Returns any other failure.
+    fn discard_lost_history(self, failure: ProjectionError) -> Result<(), ProjectionError> {
+        let ProjectionError::JournalMismatch { height, .. } = failure else {
+            return Err(failure);
+        };
+        self.metrics.record_unverified();
+        self.metrics.set_watchdog(LOAD_TIMEOUT);
+        if !is_same_ledger(&*self.source, &self.position, &self.replica)? {
+            return Err(failure);
         }
-        if height > head {
-            return match self.source.has_lost(height, self.position.hash) {
-                true => Err(journal_mismatch(&self.position, "no such block".to_owned())),
-                false => Ok(()),
-            };
-        }
-        let journal_block = self.source.reader().read(height)?;
-        if journal_block.hash != self.position.hash {
-            return Err(journal_mismatch(&self.position, hex(&journal_block.hash.0)));
-        }
-        self.is_lineage_checked = true;
-        Ok(())
+        tracing::warn!(
+            code = failure.code(),
+            height = height.0,
+            "the tables hold history that the ledger has lost; rebuilding them"
+        );
+        self.target.reset()
     }
 }
 
@@ -416,14 +446,6 @@ fn apply_block(
     Ok(())
 }
 
-fn journal_mismatch(position: &Position, found: String) -> ProjectionError {
-    ProjectionError::JournalMismatch {
-        height: position.height,
-        projected_hash: hex(&position.hash.0),
-        found,
-    }
-}
-
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(60);
 /// The pause between two passes of the check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3_600);
@@ -460,7 +482,7 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(900);
 pub fn run(
     mut open_source: impl FnMut() -> Result<Box<dyn BlockSource>, ProjectionError>,
     target: &ConnectOptions,
-    options: ProjectorOptions,
+    options: &ProjectorOptions,
     metrics: &Arc<Metrics>,
     mut wait: impl FnMut(Duration) -> bool,
     mut on_step: impl FnMut(&StepResult),
@@ -472,24 +494,29 @@ pub fn run(
             Ok(None) => return Ok(()),
             Ok(Some(candidate)) => {
                 metrics.set_watchdog(LOAD_TIMEOUT);
-                open_source()
-                    .and_then(|source| Projector::from_candidate(source, candidate, target, metrics.clone()))
+                open_source().and_then(|source| {
+                    Projector::from_candidate(source, candidate, target, options, metrics.clone())
+                })
             }
             Err(error) => Err(error),
         };
         metrics.set_active(opened.is_ok());
-        let failure = match opened {
+        let result = match opened {
             Ok(mut projector) => loop {
                 match projector.run_cycle(options, &mut check_due_at, &mut wait, &mut on_step) {
                     Ok(true) => backoff = BACKOFF_MIN,
                     Ok(false) => return Ok(()),
-                    Err(error) => break error,
+                    Err(error) if options.rebuilds_automatically => {
+                        break projector.discard_lost_history(error);
+                    }
+                    Err(error) => break Err(error),
                 }
             },
-            Err(error) => error,
+            Err(error) => Err(error),
         };
         metrics.set_active(false);
         metrics.set_watchdog(STEP_TIMEOUT);
+        let Err(failure) = result else { continue };
         metrics.record_failure();
         // The concurrent change may have been a rebuild, so reload the tables and compare them with the
         // journal.
@@ -516,10 +543,12 @@ const LAST_BLOCK_WAIT: Duration = Duration::from_secs(2);
 pub fn rebuild(
     mut open_source: impl FnMut() -> Result<Box<dyn BlockSource>, ProjectionError>,
     target: &ConnectOptions,
-    options: ProjectorOptions,
+    options: &ProjectorOptions,
     mut progress: impl FnMut(Height, Height),
 ) -> Result<(), ProjectionError> {
     let head = open_source()?.refresh()?;
+    // Another region's tables must stay as they are.
+    CandidateSession::open(target, options.region.as_deref())?;
     reset(target)?;
     let (last_height, caught_up_since) = (Cell::new(None), Cell::new(None::<Instant>));
     let wait = |delay| {
@@ -550,19 +579,19 @@ pub fn rebuild(
     // Do not wait for the lock: the regular projector keeps running and may hold it.
     let options = ProjectorOptions {
         waits_for_lock: false,
-        ..options
+        ..options.clone()
     };
-    run(open_source, target, options, &Arc::default(), wait, on_step)
+    run(open_source, target, &options, &Arc::default(), wait, on_step)
 }
 
 /// Opens a session and, if configured, waits for the projector lock. Returns `None` if stopped while waiting.
 fn open_candidate(
     target: &ConnectOptions,
-    options: ProjectorOptions,
+    options: &ProjectorOptions,
     metrics: &Metrics,
     wait: &mut impl FnMut(Duration) -> bool,
 ) -> Result<Option<CandidateSession>, ProjectionError> {
-    let candidate = CandidateSession::open(target)?;
+    let candidate = CandidateSession::open(target, options.region.as_deref())?;
     while options.waits_for_lock && !candidate.try_lock()? {
         metrics.record_standby();
         metrics.set_watchdog(STEP_TIMEOUT);

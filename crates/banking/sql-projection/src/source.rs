@@ -29,18 +29,12 @@ pub trait BlockSource: Send {
     /// [`ProjectionError`].
     fn newest_final_blocks(&mut self, known_height: Height) -> Result<Vec<Block>, ProjectionError>;
 
-    /// The replication status of the journal's WAL; `None` if commits do not wait for another server, or the
-    /// tables do not share that WAL.
+    /// The replication status of the journal's WAL; `None` if commits do not wait for another server.
     ///
     /// # Errors
     /// [`ProjectionError`].
     fn wal_status(&mut self) -> Result<Option<WalStatus>, ProjectionError> {
         Ok(None)
-    }
-
-    /// Whether the tables are on a server that holds no journal, so that a step may be a long and heavy transaction.
-    fn has_separate_tables(&self) -> bool {
-        false
     }
 
     /// Asks the primary to flush its WAL, and thus to send it to the standbys, without waiting for its timer.
@@ -83,38 +77,22 @@ impl BlockSource for ReaderSource {
     }
 }
 
-/// A source that is known not to share a server with the tables.
-pub struct SeparateSource<S>(pub S);
-
-impl<S: BlockSource> BlockSource for SeparateSource<S> {
-    fn refresh(&mut self) -> Result<Height, ProjectionError> {
-        self.0.refresh()
-    }
-
-    fn reader(&self) -> &dyn BlockReader {
-        self.0.reader()
-    }
-
-    fn newest_final_blocks(&mut self, known_height: Height) -> Result<Vec<Block>, ProjectionError> {
-        self.0.newest_final_blocks(known_height)
-    }
-
-    fn has_separate_tables(&self) -> bool {
-        true
-    }
-}
-
 /// A journal in PostgreSQL, read by a process other than its writer. A block is final if a later block of its
 /// term follows it. The last block has no successor on an idle ledger; it is final once the primary shows it
 /// and enough standbys have flushed past it, which is also what its writer waited for.
 pub struct PostgresSource {
     reader: PostgresReader,
-    connect_options: ConnectOptions,
-    durability: Durability,
+    servers: ServerGroup,
+    partner: Option<ServerGroup>,
     shard: ShardId,
     primary: Option<PrimaryConnection>,
     newest_seen: Option<SeenBlock>,
-    has_separate_tables: bool,
+}
+
+/// The journal's servers in one region.
+struct ServerGroup {
+    connect_options: ConnectOptions,
+    durability: Durability,
 }
 
 /// A block seen on the primary, and a WAL position after it.
@@ -173,7 +151,59 @@ struct PrimaryConnection {
     session: BlockingSession,
     /// The query built by [`wal_status_sql`] for this server's version.
     wal_status_query: Statement,
+    durability: Durability,
+    is_partner: bool,
     can_flush: bool,
+}
+
+impl PrimaryConnection {
+    fn open(servers: &ServerGroup) -> Result<Self, ProjectionError> {
+        let session = BlockingSession::open(&servers.connect_options, "shanraq projection source")?;
+        session.execute_batch(
+            "configure the session",
+            "set enable_seqscan = off; set synchronous_commit = local",
+        )?;
+        let wal_status_query = session.run("prepare the WAL status query", async |client| {
+            let sql = "select current_setting('server_version_num')::int4";
+            let version: i32 = client.query_one_scalar(sql, &[]).await?;
+            client.prepare(&wal_status_sql(version)).await
+        })?;
+        Ok(Self {
+            session,
+            wal_status_query,
+            durability: servers.durability.clone(),
+            is_partner: false,
+            can_flush: true,
+        })
+    }
+
+    /// The primary's WAL status; `None` if commits do not wait for a standby.
+    fn wal_status(&self) -> Result<Option<WalStatus>, ProjectionError> {
+        let Durability::Standbys {
+            names,
+            flushed: required_count,
+        } = &self.durability
+        else {
+            return Ok(None);
+        };
+        let rank_offset = i64::from(required_count.get()) - 1;
+        let names: Vec<String> = names.iter().map(|name| name.to_lowercase()).collect();
+        let wal = self
+            .session
+            .run("query the standbys' positions", async |client| {
+                let row = client
+                    .query_one(&self.wal_status_query, &[&names, &rank_offset])
+                    .await?;
+                let read_lsn = |at| row.try_get::<_, PgLsn>(at).map(u64::from);
+                Ok(WalStatus {
+                    inserted: read_lsn(0)?,
+                    flushed: read_lsn(1)?,
+                    replicated: read_lsn(2)?,
+                    checkpoints: row.try_get::<_, i64>(3)? as u64,
+                })
+            })?;
+        Ok(Some(wal))
+    }
 }
 
 impl PostgresSource {
@@ -190,12 +220,14 @@ impl PostgresSource {
         durability.check().map_err(PostgresError::from)?;
         Ok(Self {
             reader: PostgresReader::open(connect_options.clone(), shard, keys)?,
-            connect_options,
-            durability,
+            servers: ServerGroup {
+                connect_options,
+                durability,
+            },
+            partner: None,
             shard,
             primary: None,
             newest_seen: None,
-            has_separate_tables: false,
         })
     }
 
@@ -206,11 +238,22 @@ impl PostgresSource {
         self
     }
 
-    /// Sets whether the tables are on another server than the journal, so that they need no throttling.
-    #[must_use]
-    pub fn with_separate_tables(mut self, has_separate_tables: bool) -> Self {
-        self.has_separate_tables = has_separate_tables;
-        self
+    /// Sets the other region's servers. While this region has no primary, theirs confirms the last block. Blocks are never
+    /// read from them.
+    ///
+    /// # Errors
+    /// [`ProjectionError`] if the durability is invalid.
+    pub fn with_partner(
+        mut self,
+        connect_options: ConnectOptions,
+        durability: Durability,
+    ) -> Result<Self, ProjectionError> {
+        durability.check().map_err(PostgresError::from)?;
+        self.partner = Some(ServerGroup {
+            connect_options,
+            durability,
+        });
+        Ok(self)
     }
 
     /// Takes the session with the primary, or opens one. That discards saved positions, which may be from
@@ -220,49 +263,22 @@ impl PostgresSource {
             return Ok(primary);
         }
         self.newest_seen = None;
-        let session = BlockingSession::open(&self.connect_options, "shanraq projection source")?;
-        session.execute_batch(
-            "configure the session",
-            "set enable_seqscan = off; set synchronous_commit = local",
-        )?;
-        let wal_status_query = session.run("prepare the WAL status query", async |client| {
-            let sql = "select current_setting('server_version_num')::int4";
-            let version: i32 = client.query_one_scalar(sql, &[]).await?;
-            client.prepare(&wal_status_sql(version)).await
-        })?;
-        Ok(PrimaryConnection {
-            session,
-            wal_status_query,
-            can_flush: true,
-        })
+        match (PrimaryConnection::open(&self.servers), &self.partner) {
+            (Err(_), Some(partner)) => Ok(PrimaryConnection {
+                is_partner: true,
+                ..PrimaryConnection::open(partner)?
+            }),
+            (own, _) => own,
+        }
     }
 
-    /// The primary's WAL status; `None` if commits do not wait for a standby.
-    fn query_wal_status(&self, primary: &PrimaryConnection) -> Result<Option<WalStatus>, ProjectionError> {
-        let Durability::Standbys {
-            names,
-            flushed: required_count,
-        } = &self.durability
-        else {
-            return Ok(None);
-        };
-        let rank_offset = i64::from(required_count.get()) - 1;
-        let names: Vec<String> = names.iter().map(|name| name.to_lowercase()).collect();
-        let wal = primary
-            .session
-            .run("query the standbys' positions", async |client| {
-                let row = client
-                    .query_one(&primary.wal_status_query, &[&names, &rank_offset])
-                    .await?;
-                let read_lsn = |at| row.try_get::<_, PgLsn>(at).map(u64::from);
-                Ok(WalStatus {
-                    inserted: read_lsn(0)?,
-                    flushed: read_lsn(1)?,
-                    replicated: read_lsn(2)?,
-                    checkpoints: row.try_get::<_, i64>(3)? as u64,
-                })
-            })?;
-        Ok(Some(wal))
+    /// Moves to this region's primary if it has one by now. After a takeover, the partner's may still run, but confirms nothing.
+    fn prefer_own_primary(&mut self) {
+        if self.primary.as_ref().is_some_and(|it| it.is_partner)
+            && let Ok(own) = PrimaryConnection::open(&self.servers)
+        {
+            (self.primary, self.newest_seen) = (Some(own), None);
+        }
     }
 
     /// The primary's newest block, if enough standbys have it. One session is used throughout, so all values
@@ -294,25 +310,16 @@ impl PostgresSource {
         self.newest_seen = newest;
         let is_flushed = match newest {
             None => false,
-            Some(seen) => self
-                .query_wal_status(&primary)?
+            Some(seen) => primary
+                .wal_status()?
                 .is_none_or(|wal| wal.replicated >= seen.wal_position),
         };
         self.primary = Some(primary);
         Ok(newest.filter(|_| is_flushed))
     }
-}
 
-impl BlockSource for PostgresSource {
-    fn refresh(&mut self) -> Result<Height, ProjectionError> {
-        Ok(self.reader.refresh()?)
-    }
-
-    fn reader(&self) -> &dyn BlockReader {
-        &self.reader
-    }
-
-    fn newest_final_blocks(&mut self, known_height: Height) -> Result<Vec<Block>, ProjectionError> {
+    /// The blocks above `known_height`, up to the primary's newest, if that one is confirmed.
+    fn confirmed_blocks(&mut self, known_height: Height) -> Result<Vec<Block>, ProjectionError> {
         let Some(newest) = self.confirmed_newest_block(known_height)? else {
             return Ok(Vec::new());
         };
@@ -326,13 +333,28 @@ impl BlockSource for PostgresSource {
         });
         Ok(if ends_with_confirmed { blocks } else { Vec::new() })
     }
+}
+
+impl BlockSource for PostgresSource {
+    fn refresh(&mut self) -> Result<Height, ProjectionError> {
+        Ok(self.reader.refresh()?)
+    }
+
+    fn reader(&self) -> &dyn BlockReader {
+        &self.reader
+    }
+
+    fn newest_final_blocks(&mut self, known_height: Height) -> Result<Vec<Block>, ProjectionError> {
+        let blocks = self.confirmed_blocks(known_height)?;
+        if blocks.is_empty() && self.partner.is_some() && self.reader.visible_height()? > known_height {
+            self.prefer_own_primary();
+        }
+        Ok(blocks)
+    }
 
     fn wal_status(&mut self) -> Result<Option<WalStatus>, ProjectionError> {
-        if self.has_separate_tables {
-            return Ok(None);
-        }
         let primary = self.take_primary()?;
-        let wal = self.query_wal_status(&primary)?;
+        let wal = primary.wal_status()?;
         self.primary = Some(primary);
         Ok(wal)
     }
@@ -344,17 +366,11 @@ impl BlockSource for PostgresSource {
         }
     }
 
-    fn has_separate_tables(&self) -> bool {
-        self.has_separate_tables
-    }
-
     fn has_lost(&self, height: Height, hash: BlockHash) -> bool {
-        // Tables on the journal's servers go back in time together with it.
-        self.has_separate_tables
-            && matches!(
-                self.reader.contains_final_block(height, hash),
-                Err(JournalError::NoBlock { .. })
-            )
+        matches!(
+            self.reader.contains_final_block(height, hash),
+            Err(JournalError::NoBlock { .. })
+        )
     }
 }
 

@@ -65,13 +65,19 @@ pub fn reset(options: &ConnectOptions) -> Result<(), ProjectionError> {
 /// The advisory lock held by the active projector, among those configured to wait for it.
 const PROJECTOR_LOCK: i64 = 7_236_284_021_843_210;
 
+/// The first key of the shared advisory locks that show which regions use a database. The second is a hash of the region.
+const REGION_LOCKS: i32 = 723_628_402;
+
 /// A session that is not yet updating the tables.
 pub(crate) struct CandidateSession(BlockingSession);
 
 impl CandidateSession {
-    pub(crate) fn open(options: &ConnectOptions) -> Result<Self, ProjectionError> {
+    pub(crate) fn open(options: &ConnectOptions, region: Option<&str>) -> Result<Self, ProjectionError> {
         let session = BlockingSession::open(options, APPLICATION_NAME)?;
         check_version(&session)?;
+        if let Some(region) = region {
+            claim_for_region(&session, region)?;
+        }
         Ok(Self(session))
     }
 
@@ -83,6 +89,30 @@ impl CandidateSession {
                 .query_one_scalar("select pg_try_advisory_lock($1)", &[&PROJECTOR_LOCK])
                 .await
         })
+    }
+}
+
+/// Marks the database as used by a region for as long as the session lasts. Two regions must not share one: a deposed region
+/// could keep the projector lock, and each would take the other's rows for lost history.
+fn claim_for_region(session: &BlockingSession, region: &str) -> Result<(), ProjectionError> {
+    let is_shared = session.run("look for another region's projection", async |client| {
+        let keys: [&(dyn ToSql + Sync); 2] = [&REGION_LOCKS, &region];
+        client
+            .execute("select pg_advisory_lock_shared($1, hashtext($2))", &keys)
+            .await?;
+        let sql = "select exists (select from pg_locks l join pg_database d on d.oid = l.database \
+             where d.datname = current_database() and locktype = 'advisory' and objsubid = 2 \
+             and classid = $1::int4::oid and objid <> hashtext($2)::oid)";
+        client.query_one_scalar(sql, &keys).await
+    })?;
+    match is_shared {
+        true => Err(ProjectionError::InvalidOption {
+            field: "target.hosts",
+            reason: format!(
+                "names a database that another region is using; give {region} a server of its own"
+            ),
+        }),
+        false => Ok(()),
     }
 }
 
@@ -159,6 +189,13 @@ impl TableWriter {
     /// Nanoseconds that a partition spans.
     pub(crate) fn partition_ns(&self) -> u64 {
         self.partition_ns
+    }
+
+    /// Abandons the current step, if there is one, and empties the tables.
+    pub(crate) fn reset(self) -> Result<(), ProjectionError> {
+        self.session.execute_batch("empty the tables", "rollback")?;
+        self.session
+            .execute_batch("empty the tables", "select ledger.reset()")
     }
 
     /// Loads the position of the tables and the state that they hold.

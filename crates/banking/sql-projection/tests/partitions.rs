@@ -2,7 +2,7 @@
 
 use crate::common::{DATABASE, Fixture, RandomHistory, SEPARATE};
 use journal::Journal as _;
-use projection::{BlockSource, CheckResult, ProjectorOptions, ReaderSource, SeparateSource};
+use projection::{BlockSource, CheckResult, ProjectorOptions, ReaderSource};
 use std::time::Duration;
 
 /// Everything that defines the partitions, and any table that is not one.
@@ -10,6 +10,11 @@ const DEFINITIONS_SQL: &str = "select c.relname, c.relispartition, c.reloptions,
      (select array_agg(pg_get_indexdef(indexrelid) || indisvalid order by pg_get_indexdef(indexrelid)) from pg_index where indrelid = c.oid), \
      (select array_agg(conname || pg_get_constraintdef(oid) order by conname) from pg_constraint where conrelid = c.oid and contype <> 'n') \
      from pg_class c where relnamespace = 'ledger'::regnamespace and relkind = 'r' order by 1";
+
+/// The rows that pruning leaves, and the opening balances.
+const RETAINED_SQL: &str = "select (select md5(string_agg(t::text, '' order by timestamp_ns)) from ledger.transfers t), r.transfers, \
+     (select md5(string_agg(a::text, '' order by id)) from ledger.accounts a), \
+     (select md5(string_agg(o::text, '' order by account_id)) from ledger.opening_balances o) from ledger.retention r";
 
 fn start(blocks: u64) -> (Fixture, RandomHistory, tempfile::TempDir) {
     let (fixture, directory) = (Fixture::start(), tempfile::tempdir().unwrap());
@@ -71,6 +76,7 @@ fn a_load_that_is_stopped_or_disconnected_at_any_point_leaves_whole_steps() {
     );
     let options = ProjectorOptions {
         step_rows_max: 5,
+        has_separate_tables: true,
         ..ProjectorOptions::default()
     };
     let is_whole_sql = "select transfers = (select count(*) from ledger.transfers) and not exists \
@@ -93,8 +99,8 @@ fn a_load_that_is_stopped_or_disconnected_at_any_point_leaves_whole_steps() {
             }
             calls < stop_at
         };
-        let source = || Ok(Box::new(SeparateSource(ReaderSource(reader.clone()))) as Box<dyn BlockSource>);
-        projection::run(source, &target, options, &Default::default(), wait, |_| {}).unwrap();
+        let source = || Ok(Box::new(ReaderSource(reader.clone())) as Box<dyn BlockSource>);
+        projection::run(source, &target, &options, &Default::default(), wait, |_| {}).unwrap();
         if projection::position(&target).unwrap().hash == history.head_hash() {
             break;
         }
@@ -117,14 +123,80 @@ fn pruning_beside_the_steps_ends_with_the_tables_of_pruning_between_them() {
             }
         }
     }
-    let contents_sql = "select (select md5(string_agg(t::text, '' order by timestamp_ns)) from ledger.transfers t), r.transfers, \
-         (select md5(string_agg(o::text, '' order by account_id)) from ledger.opening_balances o) from ledger.retention r";
     harness::wait::eventually(|| {
         projectors
             .iter_mut()
             .for_each(|it| it.prune(window, 1_000_000).unwrap());
-        fixture.sql_in(SEPARATE, contents_sql) == fixture.sql(contents_sql)
+        fixture.sql_in(SEPARATE, RETAINED_SQL) == fixture.sql(RETAINED_SQL)
     });
     assert_ne!(fixture.sql("select transfers from ledger.retention"), "0");
     assert_eq!(projectors[1].check(1_000_000).unwrap(), Some(CheckResult::Equal));
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn loading_pruning_and_the_rebuild_after_a_restore_survive_a_lost_connection_at_every_statement() {
+    let (fixture, mut original, _directory) = start(10);
+    let directory = tempfile::tempdir().unwrap();
+    let mut restored = RandomHistory::new(directory.path(), 1, 1);
+    restored.append_blocks(10);
+    restored.diverge();
+    original.append_blocks(20);
+    restored.append_blocks(22);
+    // Checking a password at each of the many connections would take most of the test's time.
+    let rules = fixture.servers.primary.data_directory.join("pg_hba.conf");
+    std::fs::write(rules, "host all all 127.0.0.1/32 trust\n").unwrap();
+    fixture.sql("select pg_reload_conf()");
+    catch_up(&fixture, SEPARATE, &original);
+    fixture.sql_in(SEPARATE, include_str!("disconnect.sql"));
+    let (target, window) = (
+        fixture.user_options(SEPARATE, "projection"),
+        Duration::from_secs(5),
+    );
+    let options = ProjectorOptions {
+        step_rows_max: 20,
+        retention: Some(window),
+        has_separate_tables: true,
+        rebuilds_automatically: true,
+        ..ProjectorOptions::default()
+    };
+    let is_whole_sql = "select p.transfers = r.transfers + (select count(*) from ledger.transfers where timestamp_ns >= r.before_ns) \
+         and p.accounts = (select count(*) from ledger.accounts) from ledger.position p, ledger.retention r";
+    let mut undisturbed = fixture.open_projector(DATABASE, &restored);
+    undisturbed.step(usize::MAX).unwrap();
+    fixture.assert_tables_match(DATABASE, &restored.drafts.expected, "without faults");
+    undisturbed.prune(window, 1_000_000_000).unwrap();
+    let expected = format!("t\n{}", fixture.sql(RETAINED_SQL));
+
+    let started = std::time::Instant::now();
+    let wait = |_| {
+        let found = fixture.sql_in(SEPARATE, &format!("{is_whole_sql}; {RETAINED_SQL}"));
+        assert!(
+            found.starts_with('t') && started.elapsed() < harness::deadlines::TIMEOUT,
+            "{found}"
+        );
+        found != expected
+    };
+    let source = || Ok(Box::new(ReaderSource(restored.journal.reader())) as Box<dyn BlockSource>);
+    projection::run(source, &target, &options, &Default::default(), wait, |_| {}).unwrap();
+    let check = fixture
+        .open_projector(SEPARATE, &restored)
+        .check(1_000_000)
+        .unwrap();
+    assert_eq!(check, Some(CheckResult::Equal));
+    let log = fixture.servers.primary.log();
+    for point in [
+        "load at ddl_command_end CREATE TABLE",
+        "load at ddl_command_start ALTER TABLE",
+        "load at ddl_command_end ALTER TABLE",
+        "load at UPDATE accounts",
+        "load at commit",
+        "carry at INSERT opening_balances",
+        "carry at commit",
+        "drop at ddl_command_end DROP TABLE",
+        "reset at TRUNCATE accounts",
+        "reset at commit",
+    ] {
+        assert!(log.contains(&format!("disconnecting {point}")), "{point}");
+    }
 }

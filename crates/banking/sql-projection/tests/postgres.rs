@@ -8,7 +8,7 @@ use harness::postgres::Options;
 use journal::{Journal, ShardId, Term, WriterId};
 use journal_postgres::{ConnectOptions, Durability, Password, PostgresJournal, PostgresOptions};
 use ledger::TimestampNs;
-use projection::{BlockSource, PostgresSource, Projector, WalStatus};
+use projection::{BlockSource, PostgresSource, Projector, ProjectorOptions, WalStatus};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -61,7 +61,13 @@ impl Cluster {
 
     fn projector(&self) -> Projector {
         let server = self.fixture.user_options(DATABASE, "projection");
-        Projector::open(Box::new(self.source()), &server, Arc::default()).unwrap()
+        Projector::open(
+            Box::new(self.source()),
+            &server,
+            &ProjectorOptions::default(),
+            Arc::default(),
+        )
+        .unwrap()
     }
 
     fn start_writer(&self, drafts: &mut DraftGenerator, id: u128) -> (PostgresJournal, Term) {
@@ -241,4 +247,50 @@ fn the_accounting_date_is_the_stated_day_in_any_zone() {
         date(b"\xffACCDATE", 2, "UTC", "UTC") + &date(b"whatever", 0, "UTC", "UTC"),
         ""
     );
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_region_without_a_primary_projects_the_last_block_and_notices_lost_history() {
+    let cluster = Cluster::start();
+    let fixture = &cluster.fixture;
+    fixture.create_database(common::SEPARATE, 10);
+    let standby = &fixture.servers.standbys[0];
+    let open_projector = || {
+        let home = cluster.user_options("test_projection");
+        let own = ConnectOptions {
+            hosts: vec![("127.0.0.1".to_owned(), standby.port)],
+            ..home.clone()
+        };
+        let source = PostgresSource::open(own, Durability::Local, SHARD, keys()).unwrap();
+        let source = source.with_partner(home, cluster.durability()).unwrap();
+        let options = ProjectorOptions {
+            has_separate_tables: true,
+            ..ProjectorOptions::default()
+        };
+        let target = fixture.user_options(common::SEPARATE, "projection");
+        Projector::open(Box::new(source), &target, &options, Arc::default()).unwrap()
+    };
+    let mut drafts = DraftGenerator::new(9);
+    let (mut journal, term) = cluster.start_writer(&mut drafts, 1);
+    for _ in 0..10 {
+        journal.append(term, drafts.next_draft()).unwrap();
+    }
+    let height = journal.head().height.0;
+    standby.wait_for_in(
+        DATABASE,
+        "select max(height) from shanraq.journal",
+        &height.to_string(),
+    );
+    step_until_height(&mut open_projector(), height);
+    fixture.assert_tables_match(common::SEPARATE, &drafts.expected, "from a standby");
+
+    // The tables are ahead of an idle journal, and then end with another block at its last height.
+    for lost_height in [height + 5, height] {
+        let sql = format!("update ledger.position set height = {lost_height}, hash = sha256(hash)");
+        fixture.sql_in(common::SEPARATE, &sql);
+        let mut projector = open_projector();
+        let error = harness::wait::wait_for("the loss is noticed", || projector.step(usize::MAX).err());
+        assert_eq!(error.code(), "PRJ-0005", "{error}");
+    }
 }

@@ -93,7 +93,7 @@ fn standby_projector_takes_over_when_the_active_one_stops() {
         let on_step = |_: &projection::StepResult| {
             steps[number].fetch_add(1, Ordering::SeqCst);
         };
-        run(source, &target, options, &metrics[number], wait, on_step).unwrap();
+        run(source, &target, &options, &metrics[number], wait, on_step).unwrap();
     };
     std::thread::scope(|scope| {
         let wait_for_steps = |number: usize| {
@@ -195,7 +195,7 @@ fn reset_under_a_running_projector_ends_with_complete_tables() {
     run(
         source,
         &target,
-        options,
+        &options,
         &metrics,
         |_| !is_caught_up.get(),
         |result| {
@@ -233,7 +233,7 @@ fn rebuild_finishes_although_the_journal_keeps_growing() {
         step_rows_max: 20,
         ..ProjectorOptions::default()
     };
-    rebuild(source, &target, options, |height, head| {
+    rebuild(source, &target, &options, |height, head| {
         assert_eq!(head.0, 30);
         assert!(
             history.journal.head().height.0 < 1_000,
@@ -269,7 +269,7 @@ fn rebuild_finishes_when_another_projector_fills_the_tables() {
         }),
     };
     let mut polls = 0;
-    rebuild(source, &target, ProjectorOptions::default(), |height, _| {
+    rebuild(source, &target, &ProjectorOptions::default(), |height, _| {
         polls += 1;
         assert!(polls < 10, "the rebuild is still at {height}");
         history.append_blocks(1);
@@ -298,7 +298,9 @@ fn tables_that_were_tampered_with_stop_the_projection() {
     let _ = fixture.sql(
         "delete from ledger.accounts where id = (select debit_account_id from ledger.transfers limit 1)",
     );
-    let error = Projector::open(source(), &target, Arc::default()).err().unwrap();
+    let error = Projector::open(source(), &target, &ProjectorOptions::default(), Arc::default())
+        .err()
+        .unwrap();
     assert_eq!(error.code(), "PRJ-0011", "{error}");
     reset(&target).unwrap();
     fixture
@@ -384,7 +386,8 @@ fn subprocess_projection() {
         ..projection::ConnectOptions::new("127.0.0.1", port.parse().unwrap(), "test_projection")
     };
     let source = Box::new(ReaderSource(journal.reader()));
-    let mut projector = Projector::open(source, &target, Arc::default()).unwrap();
+    let mut projector =
+        Projector::open(source, &target, &ProjectorOptions::default(), Arc::default()).unwrap();
     while projector.step(1).unwrap().blocks > 0 {}
 }
 
@@ -465,4 +468,42 @@ fn killed_projector_resumes_from_the_tables() {
         }
     }
     fixture.assert_tables_match(DATABASE, &expected, &format!("seed {seed}"));
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_second_region_and_another_ledger_leave_the_tables_as_they_are() {
+    let fixture = Fixture::start();
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [mut history, mut other_ledger] =
+        [0, 1].map(|it| RandomHistory::new(directories[it].path(), 1 + it as u64, 1));
+    history.append_blocks(20);
+    other_ledger.append_blocks(30);
+    let target = fixture.user_options(DATABASE, "projection");
+    let source = |history: &RandomHistory| {
+        Box::new(ReaderSource(history.journal.reader())) as Box<dyn projection::BlockSource>
+    };
+    let [east, west] = ["east", "west"].map(|region| ProjectorOptions {
+        region: Some(region.to_owned()),
+        rebuilds_automatically: true,
+        ..ProjectorOptions::default()
+    });
+    let mut projector = Projector::open(source(&history), &target, &east, Arc::default()).unwrap();
+    projector.step(usize::MAX).unwrap();
+    let run_once = |history, options| {
+        run(
+            || Ok(source(history)),
+            &target,
+            options,
+            &Arc::default(),
+            |_| false,
+            |_| {},
+        )
+    };
+    run_once(&history, &east).unwrap();
+    assert_eq!(run_once(&other_ledger, &east).unwrap_err().code(), "PRJ-0005");
+    assert_eq!(run_once(&history, &west).unwrap_err().code(), "PRJ-0004");
+    let refusal = rebuild(|| Ok(source(&other_ledger)), &target, &west, |_, _| {}).unwrap_err();
+    assert_eq!(refusal.code(), "PRJ-0004");
+    fixture.assert_tables_match(DATABASE, &history.drafts.expected, "after the refusals");
 }

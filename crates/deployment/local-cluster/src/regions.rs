@@ -55,6 +55,7 @@ pub(crate) fn extend(
             client_networks: Vec::new(),
             archive_endpoint: None,
             key_store: None,
+            projection_hosts: Vec::new(),
         });
         for host in &mut topology.hosts {
             host.region = Some("east".to_owned());
@@ -111,6 +112,7 @@ fn add_region(
         client_networks: Vec::new(),
         archive_endpoint: None,
         key_store: None,
+        projection_hosts: Vec::new(),
         virtual_ip: None,
     });
     for (roles, number) in roles.into_iter().zip(1..) {

@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The schemas of a shard's database, in the order in which they are migrated.
 pub(crate) fn schemas(shard: &Topology) -> Vec<SetupKind> {
-    let projection = shard.projection.then_some(SetupKind::Projection);
+    let projection = shard.holds_projection_tables().then_some(SetupKind::Projection);
     std::iter::once(SetupKind::Journal).chain(projection).collect()
 }
 

@@ -45,6 +45,10 @@ pub struct Kubernetes {
     /// access to the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive_reader_secret: Option<String>,
+    /// An existing Secret with the files of `[projection_server]`: `password`, and if they are set, `owner-password` and
+    /// `authorities.pem`. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub projection_secret: Option<String>,
     /// The role that nodes assume with the token of `service_account`, instead of using `credentials`.
     /// Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -141,6 +145,7 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
         ("priority_class", kubernetes.priority_class.as_ref()),
         ("archive_secret", kubernetes.archive_secret.as_ref()),
         ("archive_reader_secret", kubernetes.archive_reader_secret.as_ref()),
+        ("projection_secret", kubernetes.projection_secret.as_ref()),
         ("service_account", kubernetes.service_account.as_ref()),
     ];
     for (name, value) in name_fields {

@@ -33,6 +33,9 @@ pub struct Region {
     /// Where this region reaches the key store. Default: `privacy.key_store`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_store: Option<String>,
+    /// The separate server that holds this region's SQL tables. Default: `projection_server.hosts`, which only one region may use.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub projection_hosts: Vec<String>,
 }
 
 /// What a region is for.

@@ -359,10 +359,34 @@ fn each_shard_has_its_own_database_on_the_projection_server() {
 }
 
 #[test]
-fn projection_server_is_refused_by_name_where_it_is_unsupported() {
-    for topology in [support::pods(), support::regions()] {
+fn each_region_writes_to_its_own_projection_server_and_knows_the_other_journal() {
+    let mut topology = with_projection_server(support::regions());
+    topology.regions[1].projection_hosts = vec!["127.0.0.1:5545".to_owned()];
+    topology.check().unwrap();
+    let [east, west] = ["east", "west"].map(|region| {
+        let host = topology.hosts_in(region).next().unwrap();
+        let text = rendered_text(&topology, &host.name.0, "projection.toml").unwrap();
+        toml::from_str::<toml::Table>(&text).unwrap()
+    });
+    assert_eq!(east["target"]["hosts"][0].as_str(), Some("127.0.0.1:5544"));
+    assert_eq!(west["target"]["hosts"][0].as_str(), Some("127.0.0.1:5545"));
+    assert_eq!(west["journal"]["region"].as_str(), Some("west"));
+    for key in ["hosts", "standbys"] {
+        assert_eq!(west["journal"]["partner"][key], east["journal"]["postgres"][key]);
+    }
+}
+
+#[test]
+fn an_unusable_projection_server_is_refused_by_name() {
+    let mut at_witness = support::regions();
+    at_witness.regions[2].projection_hosts = vec!["127.0.0.1:5545".to_owned()];
+    for (topology, field) in [
+        (support::pods(), "kubernetes.projection_secret"),
+        (support::regions(), "regions[1].projection_hosts"),
+        (at_witness, "regions[2].projection_hosts"),
+    ] {
         let error = with_projection_server(topology).check().unwrap_err().to_string();
-        assert!(error.contains("projection_server"), "{error}");
+        assert!(error.contains(field), "{error}");
     }
     for (host, field) in [
         ("books.example", "projection_server.hosts"),

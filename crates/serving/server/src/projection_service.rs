@@ -17,7 +17,7 @@ use metrics::{Collector, Exposition};
 use node::{DataLayout, NodeOptions};
 use projection::{
     BlockSource, ConnectOptions, Metrics, PostgresSource, ProjectionError, ProjectorOptions, ReaderSource,
-    Secret, SeparateSource, StepResult,
+    Secret, StepResult,
 };
 use serde::Deserialize;
 use serde_json::json;
@@ -78,6 +78,10 @@ pub struct JournalSource {
     directory: Option<PathBuf>,
     /// A PostgreSQL journal, configured as for a node but with a read-only user.
     pub postgres: Option<PostgresConfig>,
+    /// With `postgres`: the name of the region whose servers those are. Each region needs target servers of its own.
+    region: Option<String>,
+    /// With `postgres`: the other region's servers, whose primary confirms the last block while this region has none.
+    partner: Option<PostgresConfig>,
     /// With `postgres`: the shard whose journal is read. Each shard needs a target database of its own. Default: 0.
     #[serde(default)]
     shard: u8,
@@ -98,6 +102,9 @@ pub struct TargetConfig {
     /// Whether these servers are not the journal's, so that writes need no throttling and can load whole partitions. Default: false.
     #[serde(default)]
     separate_server: bool,
+    /// Whether `run` rebuilds tables that hold history which their ledger has lost. Default: it fails.
+    #[serde(default)]
+    automatic_rebuild: bool,
     /// The CA bundle that verifies these servers, instead of the one in `[tls]`.
     #[serde(alias = "ca_file")]
     authorities: Option<PathBuf>,
@@ -165,7 +172,7 @@ impl ProjectionConfig {
             }
             None => self.loaded_tls.outbound_tls(),
         };
-        if let Some(postgres) = &mut self.journal.postgres {
+        for postgres in self.journal.postgres.iter_mut().chain(&mut self.journal.partner) {
             postgres.load_tls(self.loaded_tls.outbound_tls(), config_file)?;
         }
         Ok(())
@@ -181,6 +188,10 @@ impl ProjectionConfig {
             }
             (None, Some(_)) => {}
             _ => bail!("journal: exactly one of `directory` and `postgres` must be given"),
+        }
+        if self.journal.partner.is_some() && !(self.journal.postgres.is_some() && self.target.separate_server)
+        {
+            bail!("journal.partner: needs [journal.postgres] and target.separate_server");
         }
         if self.pace.interval_ms == 0 {
             bail!("pace.interval_ms: must be above 0");
@@ -205,6 +216,9 @@ impl ProjectionConfig {
             retention: self
                 .retention_days
                 .map(|days| Duration::from_secs(86_400) * days.get()),
+            has_separate_tables: self.target.separate_server,
+            rebuilds_automatically: self.target.automatic_rebuild,
+            region: self.journal.region.clone(),
         }
     }
 
@@ -213,19 +227,21 @@ impl ProjectionConfig {
         if let Some(directory) = &self.journal.directory {
             let opened = DirectorySource::open(directory, self.key_file.clone());
             let source = opened.map_err(|error| invalid_option("journal.directory", &error))?;
-            return Ok(match self.target.separate_server {
-                true => Box::new(SeparateSource(source)),
-                false => Box::new(source),
-            });
+            return Ok(Box::new(source));
         }
         let (options, keys) = self
             .postgres_options_and_keys()
             .map_err(|error| invalid_option("journal.postgres", &error))?;
-        let source = PostgresSource::open(options.connect, options.durability, options.shard, keys)?;
+        let source = PostgresSource::open(options.connect, options.durability, options.shard, keys)?
+            .with_archives(options.archives);
+        let Some(partner) = &self.journal.partner else {
+            return Ok(Box::new(source));
+        };
+        let partner = partner
+            .options()
+            .map_err(|error| invalid_option("journal.partner", &error))?;
         Ok(Box::new(
-            source
-                .with_archives(options.archives)
-                .with_separate_tables(self.target.separate_server),
+            source.with_partner(partner.connect, partner.durability)?,
         ))
     }
 
@@ -332,6 +348,10 @@ impl BlockSource for DirectorySource {
     fn newest_final_blocks(&mut self, known_height: Height) -> Result<Vec<journal::Block>, ProjectionError> {
         self.blocks.newest_final_blocks(known_height)
     }
+
+    fn has_lost(&self, height: Height, _: journal::BlockHash) -> bool {
+        height > self.reader().head()
+    }
 }
 
 pub fn run(config: &ProjectionConfig, is_json: bool) -> Result<()> {
@@ -395,7 +415,7 @@ fn update_tables(
         projection::run(
             || config.open_source(),
             &target,
-            config.projector_options(),
+            &config.projector_options(),
             metrics,
             wait_and_continue,
             on_step,

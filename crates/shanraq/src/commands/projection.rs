@@ -146,7 +146,7 @@ fn rebuild(config: &ProjectionConfig, yes: bool) -> Result<bool> {
     projection::rebuild(
         || config.open_source(),
         &target,
-        config.projector_options(),
+        &config.projector_options(),
         |height, head| {
             bar.set_length(head.0);
             bar.set_position(height.0);
@@ -168,6 +168,9 @@ fn print_status(config: &ProjectionConfig, json: bool) -> Result<()> {
     let position = projection::position(&config.target.options()?)?;
     let mut source = config.open_source()?;
     let mut head = source.refresh()?.max(position.height);
+    if !projection::check_lineage(&mut *source, &position)? {
+        eprintln!("the journal has not confirmed the tables' last block yet, so the lag may be wrong");
+    }
     if head == position.height {
         let newest_blocks = source.newest_final_blocks(head)?;
         head = newest_blocks.last().map_or(head, |block| block.height);

@@ -3,7 +3,6 @@
 
 use crate::on_postgres::support::{DATABASE, Fixture, Payments as _, all_results_are};
 use harness::binary::{run_checked, shanraq, stdout};
-use harness::postgres::{Options, Servers};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -118,67 +117,83 @@ fn the_tables_follow_a_node_across_kills_and_can_be_rebuilt() {
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn tables_on_a_separate_server_are_created_and_refused_once_the_journal_is_shorter() {
+fn tables_on_a_separate_server_are_refused_or_rebuilt_after_a_restore_to_an_earlier_point() {
     let fixture = Fixture::start(0);
-    let node = fixture.serve("node");
+    let mut node = fixture.serve_embedded("embedded");
     node.open_accounts();
-    assert!(all_results_are(&node.pay(100..150), "created"));
+    for first in [100, 150, 200] {
+        assert!(all_results_are(&node.pay(first..first + 50), "created"));
+    }
+    node.kill();
+    let books = crate::support::books::start(&["books"]);
+    let write_config = |journal: &str, automatic_rebuild: bool| {
+        let config = format!(
+            r#"key_file = {keys:?}
+            {journal}
+            [target]
+            separate_server = true
+            automatic_rebuild = {automatic_rebuild}
+            hosts = ["127.0.0.1:{port}"]
+            database = "books"
+            user = "projector"
+            password_file = {password:?}
+            owner = {{ user = "shanraq_owner", password_file = {password:?} }}
+            [pace]
+            interval_ms = 20"#,
+            keys = fixture.path("keys"),
+            password = fixture.path("password"),
+            port = books.primary.port,
+        );
+        std::fs::write(fixture.path("projection.toml"), config).unwrap();
+    };
+    std::fs::copy(fixture.path("embedded/keys"), fixture.path("keys")).unwrap();
+    write_config(
+        &format!("journal.directory = {:?}", fixture.path("embedded")),
+        false,
+    );
+    run_checked(&mut projection_command(&fixture, &["run"]));
+    let totals_sql = "select count(*), sum(amount), (select sum(credits_posted) from ledger.accounts) from ledger.transfers";
+    assert_eq!(books.primary.sql_in("books", totals_sql), "150|750|750");
+
+    let (folder, port) = (
+        fixture.path("").display().to_string(),
+        fixture.servers.primary.port,
+    );
+    std::fs::create_dir(fixture.path("archive")).unwrap();
+    for line in [
+        format!("backup create --to file://{folder}archive --dir {folder}embedded"),
+        format!(
+            "restore --from file://{folder}archive --key-file {folder}keys --after-transfer 149 --durability local \
+             --to postgresql://test_writer@127.0.0.1:{port}/{DATABASE} --to-password-file {folder}password"
+        ),
+    ] {
+        run_checked(shanraq().args(line.split(' ')));
+    }
     let sql =
         "create role test_reader login password 'only for tests' in role shanraq_reader, pg_read_all_stats";
     let _ = fixture.servers.primary.sql(sql);
-    let books = Servers::start(&Options {
-        standbys: 0,
-        ..Options::default()
-    });
-    for sql in [
-        "create role shanraq_owner login password 'only for tests'",
-        "create role shanraq_projection_reader",
-        "create role shanraq_projection in role shanraq_projection_reader",
-        "create role projector login password 'only for tests' in role shanraq_projection",
-        "create database books owner shanraq_owner",
-    ] {
-        let _ = books.primary.sql(sql);
+    let journal = format!(
+        "[journal.postgres]\nhosts = ['127.0.0.1:{port}']\nuser = 'test_reader'\npassword_file = '{folder}password'\ndurability = 'local'"
+    );
+    write_config(&journal, false);
+    for command in ["run", "status"] {
+        let refused = projection_command(&fixture, &[command]).output().unwrap();
+        assert!(
+            String::from_utf8_lossy(&refused.stderr).contains("PRJ-0005"),
+            "{refused:?}"
+        );
     }
-    let config = format!(
-        r#"key_file = {keys:?}
-        [journal.postgres]
-        hosts = ["127.0.0.1:{journal_port}"]
-        database = {DATABASE:?}
-        user = "test_reader"
-        password_file = {password:?}
-        durability = "local"
-        [target]
-        separate_server = true
-        hosts = ["127.0.0.1:{books_port}"]
-        database = "books"
-        user = "projector"
-        password_file = {password:?}
-        owner = {{ user = "shanraq_owner", password_file = {password:?} }}
-        [pace]
-        interval_ms = 20"#,
-        keys = fixture.path("keys"),
-        password = fixture.path("password"),
-        journal_port = fixture.servers.primary.port,
-        books_port = books.primary.port,
-    );
-    std::fs::write(fixture.path("projection.toml"), config).unwrap();
-    let running = KillOnDrop(projection_command(&fixture, &["run"]).spawn().unwrap());
-    books
-        .primary
-        .wait_for_in("books", "select to_regclass('ledger.transfers') is not null", "t");
-    books
-        .primary
-        .wait_for_in("books", "select count(*) from ledger.transfers", "50");
-    drop(running);
+    assert_eq!(books.primary.sql_in("books", totals_sql), "150|750|750");
 
-    let _ = books
+    write_config(&journal, true);
+    let _running = KillOnDrop(projection_command(&fixture, &["run"]).spawn().unwrap());
+    books.primary.wait_for_in("books", totals_sql, "50|250|250");
+    let node = fixture.serve("restored");
+    assert!(all_results_are(&node.pay(900..910), "created"));
+    let total = node.credited_total();
+    books
         .primary
-        .sql_in("books", "update ledger.position set height = height + 1000");
-    let refused = projection_command(&fixture, &["run"]).output().unwrap();
-    assert!(
-        String::from_utf8_lossy(&refused.stderr).contains("PRJ-0005"),
-        "{refused:?}"
-    );
+        .wait_for_in("books", totals_sql, &format!("60|{total}|{total}"));
 }
 
 fn get(address: &str, path: &str) -> String {

@@ -1,5 +1,6 @@
 //! Fixtures that several test modules share.
 
+pub mod books;
 pub mod doctor;
 pub mod encrypted;
 pub mod mail;

@@ -5,6 +5,7 @@
 mod doctor;
 mod forced_failover;
 mod incidents;
+mod projection_server;
 mod supervision;
 mod unattended;
 mod webhooks;

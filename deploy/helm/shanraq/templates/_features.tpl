@@ -16,6 +16,8 @@
 {{- $monitoring := $root.Values.monitoring }}
 {{- if has (index . 1) (list "node" "reader") }}
 {{- include "shanraq.privacyVolume" $root }}
+{{- else if eq (index . 1) "projection" }}
+{{- include "shanraq.projectionServerVolume" $root }}
 {{- else if and (eq (index . 1) "monitor") (or $monitoring.bearerToken $monitoring.privateCa) -}}
 - name: monitoring
   secret:

@@ -53,6 +53,7 @@
 {{- $region := pick . "name" "kind" }}
 {{- with .archiveEndpoint }}{{ $_ := set $region "archive_endpoint" . }}{{ end }}
 {{- with .keyStore }}{{ $_ := set $region "key_store" . }}{{ end }}
+{{- with .projectionHosts }}{{ $_ := set $region "projection_hosts" . }}{{ end }}
 {{- $regions = append $regions $region }}
 {{- end }}
 {{- $_ := set $topology "regions" $regions }}

@@ -27,6 +27,7 @@
 {{- with .Values.api.publicUrl }}{{ $_ := set $topology "public_url" . }}{{ end }}
 {{- include "shanraq.regions.topology" (list . $topology) }}
 {{- include "shanraq.external.topology" (list . $topology) }}
+{{- include "shanraq.projectionServer.topology" (list . $topology) }}
 
 {{- with .Values.archive }}
 {{- if .settings }}

@@ -7,7 +7,7 @@ use journal::{Block, BlockHash, BlockReader, Draft, Journal, LocalJournal, Local
 use ledger::{Account, Height, Row, RowKind, TransferFlags};
 use ledger_model::{Generator, GeneratorConfig, Model};
 use projection::{
-    BlockSource, ConnectOptions, Metrics, ProjectionError, Projector, ReaderSource, Secret, SeparateSource,
+    BlockSource, ConnectOptions, Metrics, ProjectionError, Projector, ProjectorOptions, ReaderSource, Secret,
     WalStatus, migrate,
 };
 use std::num::NonZeroU64;
@@ -84,12 +84,13 @@ impl Fixture {
 
     pub fn open_projector(&self, database: &str, history: &RandomHistory) -> Projector {
         let blocks = ReaderSource(history.journal.reader());
-        let source: Box<dyn BlockSource> = match database.starts_with(SEPARATE) {
-            true => Box::new(SeparateSource(blocks)),
-            false => Box::new(ThrottledSource(blocks)),
+        let source = Box::new(ThrottledSource(blocks));
+        let options = ProjectorOptions {
+            has_separate_tables: database.starts_with(SEPARATE),
+            ..ProjectorOptions::default()
         };
         let target = self.user_options(database, "projection");
-        Projector::open(source, &target, Arc::new(Metrics::default())).unwrap()
+        Projector::open(source, &target, &options, Arc::new(Metrics::default())).unwrap()
     }
 
     /// Compares every row of every table with the model.
@@ -358,6 +359,11 @@ impl RandomHistory {
         for _ in 0..blocks {
             self.journal.append(self.term, self.drafts.next_draft()).unwrap();
         }
+    }
+
+    /// Makes the following blocks differ from those of another history with the same seed.
+    pub fn diverge(&mut self) {
+        self.drafts.generator.random_below(2);
     }
 
     pub fn block(&self, height: u64) -> Block {

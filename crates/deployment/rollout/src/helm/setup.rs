@@ -308,7 +308,11 @@ impl Job<'_> {
     }
 
     fn migrate(&mut self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
-        let has_projection = self.topology.projection;
+        let has_projection = self.topology.holds_projection_tables();
+        if self.topology.projection_server.is_some() {
+            // The projection or the operator migrates that server, and an older image could not use it afterwards.
+            self.record.versions.projection_schema = self.setup.release.supported.projection_schema;
+        }
         for kind in [SetupKind::Journal]
             .into_iter()
             .chain(has_projection.then_some(SetupKind::Projection))

@@ -295,10 +295,13 @@ fn postgresql_section(topology: &Topology, host: &Host, measured: Machine, secre
 /// The `pg_hba.conf` rules. The superuser may log in only over the Unix socket, with peer authentication.
 /// Every other role uses SCRAM from the topology's hosts, and only for its own database.
 fn pg_hba_rules(topology: &Topology, host: &Host) -> Vec<String> {
-    // Of another region, only the servers and the nodes connect.
+    // Of another region, only the servers, the nodes and the projections of a separate server connect.
     let is_client = |other: &&Host| {
+        let crosses_regions = other.has(Role::Postgres)
+            || other.has(Role::Node)
+            || other.has(Role::Projection) && topology.projection_server.is_some();
         (topology.shares_postgres() || other.shard == host.shard)
-            && (other.region == host.region || other.has(Role::Postgres) || other.has(Role::Node))
+            && (other.region == host.region || crosses_regions)
     };
     let networks: BTreeSet<String> = match topology.kubernetes {
         // Pods have no stable addresses; network policies restrict access instead.

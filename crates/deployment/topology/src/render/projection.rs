@@ -14,29 +14,36 @@ pub const PASSWORD_FILE: &str = "projector.password";
 /// The projection configuration of a host. If the tables are in the journal's database, one login reads the
 /// journal and writes the tables.
 pub fn config(topology: &Topology, host: &Host) -> String {
-    let server = format!(
-        "hosts = [{servers}]
-database = \"{database}\"
-user = \"shanraq_projector\"
-password_file = \"{password}\"
-",
-        database = topology.database_name(),
-        servers = postgres_hosts(topology, host),
-        password = host.directories.config.join(PASSWORD_FILE).display(),
-    );
-    let server = server + &super::external_postgres::ca_line(topology, host);
+    let server = journal_login(topology, host);
     let target = topology
         .projection_server
         .as_ref()
-        .map_or_else(|| server.clone(), |it| separate_target(it, host));
+        .map_or_else(|| server.clone(), |it| separate_target(topology, it, host));
+    // Without a separate server, the partner gets the tables by replication.
+    let region = topology
+        .own_region()
+        .filter(|_| topology.projection_server.is_some());
+    let mut journal = region.map_or(String::new(), |it| format!("region = \"{}\"\n", it.name));
+    if host.shard > 0 {
+        journal += &format!("shard = {}\n", host.shard);
+    }
+    let partner = region.and_then(|own| topology.full_regions().find(|it| it.name != own.name));
+    let partner = partner.map_or(String::new(), |region| {
+        let site = topology.site(region);
+        format!(
+            "\n[journal.partner]\n{}{}",
+            journal_login(&site, host),
+            durability_settings(&site)
+        )
+    });
     let archive = topology.archive_of_pruned_blocks();
     format!(
         "# {HEADER}
 key_file = \"{keys}\"
 metrics = \"{metrics}\"
-{retention}{plain}{shard}
+{retention}{plain}{journal}
 [journal.postgres]
-{server}{durability}
+{server}{durability}{partner}
 [target]
 {target}
 [log]
@@ -50,9 +57,9 @@ format = \"ecs\"
             .projection_retention_days
             .map_or(String::new(), |days| format!("retention_days = {days}\n")),
         plain = plain_network_line(topology, host),
-        shard = match host.shard {
-            0 => String::new(),
-            shard => format!("\n[journal]\nshard = {shard}\n"),
+        journal = match journal.is_empty() {
+            true => journal,
+            false => format!("\n[journal]\n{journal}"),
         },
         durability = durability_settings(topology),
         tls = ServiceTls::new(topology, host, pki::Role::Projection)
@@ -60,11 +67,33 @@ format = \"ecs\"
     )
 }
 
+/// The keys that connect a host to the journal's servers of a site.
+fn journal_login(site: &Topology, host: &Host) -> String {
+    format!(
+        "hosts = [{servers}]
+database = \"{database}\"
+user = \"shanraq_projector\"
+password_file = \"{password}\"
+{ca}",
+        database = site.database_name(),
+        servers = postgres_hosts(site, host),
+        password = host.directories.config.join(PASSWORD_FILE).display(),
+        ca = super::external_postgres::ca_line(site, host),
+    )
+}
+
 /// The body of `[target]`, which has the keys of `[projection_server]`.
-fn separate_target(server: &ProjectionServer, host: &Host) -> String {
-    let mut server = server.clone();
+fn separate_target(topology: &Topology, server: &ProjectionServer, host: &Host) -> String {
+    let mut server = match topology.is_pod(host) {
+        true => super::kubernetes::projection_server::mounted(server),
+        false => server.clone(),
+    };
+    if let Some(region) = topology.own_region().filter(|it| !it.projection_hosts.is_empty()) {
+        server.hosts.clone_from(&region.projection_hosts);
+    }
     if host.shard > 0 {
         server.database += &format!("_{}", host.shard);
     }
+    server.automatic_rebuild.get_or_insert(true);
     optional_table("target", Some(&server)).replacen("\n[target]\n", "separate_server = true\n", 1)
 }

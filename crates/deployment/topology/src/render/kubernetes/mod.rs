@@ -11,6 +11,7 @@ mod etcd;
 mod exporters;
 mod files;
 mod policy;
+pub(super) mod projection_server;
 mod readiness_probe;
 mod rules;
 mod scaling;

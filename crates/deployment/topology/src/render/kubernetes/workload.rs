@@ -96,6 +96,9 @@ pub fn stateful_set(topology: &Topology, kubernetes: &Kubernetes, role: Role, fi
     if let Some(archive) = &topology.archive {
         archive::mount(&mut pod, kubernetes, role, archive);
     }
+    if let (Some(secret), Some(server)) = (&kubernetes.projection_secret, &topology.projection_server) {
+        super::projection_server::mount(&mut pod, secret, server);
+    }
     let mut pod_labels = role_selector(topology, role);
     pod_labels["app.kubernetes.io/component"] = Component::from(role).as_str().into();
     let mut spec = json!({
@@ -197,7 +200,7 @@ pub fn schema_job(topology: &Topology, kubernetes: &Kubernetes, files_hash: &str
     );
     // The projection's schema depends on the journal's.
     let journal = migrate("journal");
-    pod["containers"] = match topology.projection {
+    pod["containers"] = match topology.holds_projection_tables() {
         true => {
             let init_containers = pod["initContainers"]
                 .as_array_mut()

@@ -523,6 +523,11 @@ async fn overload_is_429_with_a_delay_and_nothing_done() {
     assert!(response.header("retry-after").is_some());
     let found = server.post("/v1/accounts/lookup", r#"{"ids":[1,2]}"#).await.ok();
     assert_eq!(found["accounts"], json!([]));
+    // Excess payments are not even parsed.
+    assert_eq!(
+        server.post("/v1/transfers", "{").await.problem(429)["outcome"],
+        "nothing_done"
+    );
     server.stop().await;
 }
 

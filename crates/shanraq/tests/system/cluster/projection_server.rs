@@ -17,14 +17,14 @@ use topology::{Role, Topology};
 
 const DATABASES: [&str; 2] = ["books", "books_1"];
 
-/// Two shards, with one separate server for each full region or for the whole cluster.
+/// Two shards with one separate server, or two regions with one each.
 struct Bank {
     cluster: Cluster,
     books: Vec<Servers>,
     /// One for each region.
     clients: Vec<Client>,
-    /// One on each shard.
-    accounts: [u128; 2],
+    /// Each with its database. With shards, they are on different ones.
+    accounts: [(u128, &'static str); 2],
     _files: tempfile::TempDir,
 }
 
@@ -95,7 +95,7 @@ impl Bank {
         let layout = Layout {
             mode: None,
             regions,
-            shards: 2,
+            shards: regions.map_or(2, |_| 1),
             shares_postgres: true,
         };
         let mut books: Vec<_> = (0..regions.map_or(1, |_| 2))
@@ -118,10 +118,14 @@ impl Bank {
         let clients: Vec<_> = sites
             .map(|site| Client::new(&topology::host_port(&site.hosts[0], site.ports.node)))
             .collect();
-        let placement = clients[0].call("GET", "/v1/placement", &Value::Null);
-        let prefix = u128::from_str_radix(placement["shards"][1]["prefix"].as_str().unwrap(), 16).unwrap();
-        let accounts = [1, (prefix << 88) + 1];
-        let body = accounts.map(|id| json!({ "id": id.to_string(), "ledger": 1, "code": 1 }));
+        let mut accounts = [(1, DATABASES[0]), (2, DATABASES[0])];
+        if layout.shards > 1 {
+            let placement = clients[0].call("GET", "/v1/placement", &Value::Null);
+            let prefix =
+                u128::from_str_radix(placement["shards"][1]["prefix"].as_str().unwrap(), 16).unwrap();
+            accounts[1] = ((prefix << 88) + 2, DATABASES[1]);
+        }
+        let body = accounts.map(|(id, _)| json!({ "id": id.to_string(), "ledger": 1, "code": 1 }));
         clients[0].call("POST", "/v1/accounts", &json!({ "accounts": body }));
         Self {
             cluster,
@@ -132,11 +136,11 @@ impl Bank {
         }
     }
 
-    /// Books transfers between the shards, in both directions.
+    /// Books transfers between the accounts, in both directions.
     fn pay(&self, region: usize, numbers: Range<u128>) {
         for number in numbers {
-            let [debit, credit] = [number, number + 1].map(|it| self.accounts[it as usize % 2]);
-            let transfer = json!({ "id": (debit + number).to_string(), "debit_account_id": debit.to_string(),
+            let [debit, credit] = [number, number + 1].map(|it| self.accounts[it as usize % 2].0);
+            let transfer = json!({ "id": (debit + 10 * number).to_string(), "debit_account_id": debit.to_string(),
                 "credit_account_id": credit.to_string(), "amount": number.to_string(), "ledger": 1, "code": 1 });
             let routes = &self.clients[region..=region];
             harness::load::post_with_retry(routes, "/v1/transfers", &json!({ "transfers": [transfer] }));
@@ -146,7 +150,7 @@ impl Bank {
     /// Waits until a server's accounts, and the sums of its transfers, equal what a region's API reports. Returns the turnover.
     fn wait_for_totals(&self, server: usize, region: usize) -> u64 {
         let mut turnover = 0;
-        for (database, id) in DATABASES.into_iter().zip(self.accounts) {
+        for (id, database) in self.accounts {
             let account = self.clients[region].call("GET", &format!("/v1/accounts/{id}"), &Value::Null);
             let [debits, credits] =
                 ["debits_posted", "credits_posted"].map(|it| account[it].as_str().unwrap());

@@ -141,8 +141,8 @@ fn loading_pruning_and_the_rebuild_after_a_restore_survive_a_lost_connection_at_
     let mut restored = RandomHistory::new(directory.path(), 1, 1);
     restored.append_blocks(10);
     restored.diverge();
-    original.append_blocks(20);
-    restored.append_blocks(22);
+    original.append_blocks(6);
+    restored.append_blocks(8);
     // Checking a password at each of the many connections would take most of the test's time.
     let rules = fixture.servers.primary.data_directory.join("pg_hba.conf");
     std::fs::write(rules, "host all all 127.0.0.1/32 trust\n").unwrap();

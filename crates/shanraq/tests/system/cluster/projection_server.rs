@@ -85,7 +85,7 @@ fn prepare(directory: &Path, layout: Layout, ports: &[u16], files: &Path) -> Vec
         ..CertificateSpec::default()
     };
     TestCa::new("books").write(files, &spec);
-    std::fs::write(files.join("password"), books::PASSWORD).unwrap();
+    std::fs::write(files.join("password"), harness::postgres::PROJECTION_PASSWORD).unwrap();
     run_checked(Command::new("chown").args(["-R", "postgres"]).arg(files));
     addresses
 }

@@ -4,6 +4,7 @@ use super::cpu::CpuMeter;
 use super::{ClusterBench, Options, WINDOW, poll, probe};
 use anyhow::{Context, Result, ensure};
 use harness::binary::run_checked;
+use harness::certificates::{CertificateSpec, TestCa};
 use harness::cluster::loopback::LoopbackTopology;
 use harness::cluster::{Cluster, public_directory};
 use harness::postgres::Servers;
@@ -66,20 +67,32 @@ pub(super) fn run(options: &Options) -> Result<()> {
 
 /// Returns the server of the SQL tables, and the topology's tables that name the stores.
 fn start_stores(options: &Options, folder: &Path) -> Result<(Servers, String)> {
-    let books = Servers::start(&harness::postgres::Options {
-        standbys: 0,
-        wal_segment_mib: 16,
-        settings: BOOKS_SETTINGS.map(String::from).into(),
-        directory: None,
-    });
-    books.create_projection_databases(&["books"]);
     for store in ["archive", "key-store"] {
         std::fs::create_dir(folder.join(store))?;
     }
     std::fs::write(folder.join("password"), harness::postgres::PROJECTION_PASSWORD)?;
+    let certificate = CertificateSpec {
+        names: &["127.0.0.1"],
+        ..CertificateSpec::default()
+    };
+    TestCa::new("books").write(folder, &certificate);
     run_checked(Command::new("chmod").args(["-R", "go="]).arg(folder));
     run_checked(Command::new("chown").args(["-R", "postgres:"]).arg(folder));
-    let (folder, port) = (folder.display(), books.primary.port);
+    let folder = folder.display();
+    let tls =
+        format!("ssl = on\nssl_cert_file = '{folder}/certificate.pem'\nssl_key_file = '{folder}/key.pem'");
+    let books = Servers::start(&harness::postgres::Options {
+        standbys: 0,
+        wal_segment_mib: 16,
+        settings: BOOKS_SETTINGS
+            .map(String::from)
+            .into_iter()
+            .chain([tls])
+            .collect(),
+        directory: None,
+    });
+    books.create_projection_databases(&["books"]);
+    let port = books.primary.port;
     let partition = options
         .partition_s
         .map(|it| format!("partition_s = {it}"))
@@ -87,7 +100,7 @@ fn start_stores(options: &Options, folder: &Path) -> Result<(Servers, String)> {
     let tables = format!(
         "[archive]\nurl = 'file://{folder}/archive'\n[privacy]\nkey_store = '{folder}/key-store'\n\
          [projection_server]\nhosts = ['127.0.0.1:{port}']\ndatabase = 'books'\nuser = 'projector'\npassword_file = '{folder}/password'\n\
-         owner = {{ user = 'shanraq_owner', password_file = '{folder}/password' }}\n{partition}\n"
+         authorities = '{folder}/authorities.pem'\nowner = {{ user = 'shanraq_owner', password_file = '{folder}/password' }}\n{partition}\n"
     );
     Ok((books, tables))
 }

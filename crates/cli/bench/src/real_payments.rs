@@ -25,6 +25,8 @@ use std::time::{Duration, Instant};
 use wire::v1 as proto;
 
 const STREAMS: usize = 16;
+/// Monitoring's caps leave room for this many payments a second while `overload` runs.
+const OVERLOAD_RATE_MAX: u64 = 100_000;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1_800);
 
 // The flags that only this workload takes.
@@ -105,7 +107,11 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     let mut bench = Bench::start(args).await?;
     let admin = bench.server.endpoint().admin_client()?;
     open_accounts(bench.server.endpoint(), &population).await?;
-    enable_controls(&admin, options, &population, payments)?;
+    let expected_payments = match options.variant {
+        Some(Variant::Overload) => payments + args.seconds.min(3_600) * OVERLOAD_RATE_MAX,
+        _ => payments,
+    };
+    enable_controls(&admin, options, &population, expected_payments)?;
 
     let first_half = send(&bench, &population, 0, payments.div_ceil(2)).await?;
     catch_up(&mut bench, &admin).await?;
@@ -134,6 +140,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
     let elapsed = bench.started_at.elapsed();
 
     bench.add_result("refused_by_screening", outcome.compliance_refusals);
+    bench.add_result("refusals", json!(outcome.refusals));
     bench.add_result("catch_up_seconds", (elapsed - sent_after).as_secs_f64());
     bench.add_result(
         "forgotten_payments",

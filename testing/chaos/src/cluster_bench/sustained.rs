@@ -14,6 +14,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use topology::Role;
 
+const HOST_SIZE: &str = "memory_mb = 8192\ndisk_gb = 16";
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1_800);
 const SERVED_PERCENT_MIN: f64 = 80.0;
@@ -37,7 +38,9 @@ struct Sample {
 pub(super) fn run(options: &Options) -> Result<()> {
     let (topology, stores) = (LoopbackTopology::reserve(), public_directory());
     let (books, tables) = start_stores(options, stores.path())?;
-    let cluster = Cluster::start(&[], |folder| topology.write(folder, "on", &tables));
+    let cluster = Cluster::start(&[], |folder| {
+        topology.write_sized(folder, "on", &tables, HOST_SIZE)
+    });
     let bench = ClusterBench::attach(options, cluster)?;
     let mut status = bench
         .cluster

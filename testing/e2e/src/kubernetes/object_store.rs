@@ -78,7 +78,7 @@ impl<'a> ObjectStore<'a> {
 
     fn launch(&self) -> Result<()> {
         let options = format!(
-            "server -dir=data -ip={ADDRESS} -ip.bind={ADDRESS} -volume.max=8 -master.volumeSizeLimitMB=1024 -s3 -s3.port.iceberg=0 \
+            "server -dir=data -ip={ADDRESS} -ip.bind={ADDRESS} -volume.max=32 -master.volumeSizeLimitMB=1024 -s3 -s3.port.iceberg=0 \
              -s3.config=keys.json -s3.iam.config=sts.json -s3.cert.file=certificate.pem -s3.key.file=key.pem"
         );
         let mut server = self.shell(r#"echo $$ > pid && exec "$@""#);

@@ -49,6 +49,11 @@ impl LoopbackTopology {
 
     /// Writes `cluster.toml` with this TLS mode and further tables. The hosts' files go into the same folder.
     pub fn write(&self, folder: &Path, tls: &str, tables: &str) {
+        self.write_sized(folder, tls, tables, "memory_mb = 1024\ndisk_gb = 8");
+    }
+
+    /// Like [`Self::write`], with these keys for the size of each host.
+    pub fn write_sized(&self, folder: &Path, tls: &str, tables: &str, size: &str) {
         let directory = folder.display();
         let mut text = format!(
             "name = \"books\"\ntls = \"{tls}\"\nprojection = true\n[programs]\nshanraq = \"{directory}/bin/shanraq\"\n[ports]\n"
@@ -69,7 +74,7 @@ impl LoopbackTopology {
             };
             text += &format!(
                 "[[hosts]]\nname = \"h{number}\"\naddress = \"127.0.0.{number}\"\nroles = [\"etcd\", \"postgres\", \"node\"{extra_roles}]\n\
-             memory_mb = 1024\ndisk_gb = 8\n[hosts.directories]\n"
+             {size}\n[hosts.directories]\n"
             );
             for name in ["etc", "data", "run", "log"] {
                 let field = if name == "etc" { "config" } else { name };

@@ -1,7 +1,7 @@
 //! The names of a dataset's objects, and its manifest.
 //!
-//! Each file has one manifest entry with the same number. The entry follows from the file alone, so whoever finds a file
-//! without one can add it.
+//! Each file has one manifest entry with the same number. The entry is derived from the file alone, so any exporter
+//! can add a missing one.
 
 use crate::file::StoredFile;
 use crate::objects::STAGING;

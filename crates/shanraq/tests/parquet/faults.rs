@@ -229,7 +229,7 @@ fn an_interrupted_export_is_resumed(timelines: &Timelines) {
                 if is_empty {
                     count_rows(&dataset).expect("readers see no partial or doubled file");
                 }
-                // A killed process starts anew, and one that saw an error goes on.
+                // A killed process restarts, and one that got an error continues.
                 let mut next = match fault {
                     Fault::Early => exporters(shards, 7, true),
                     _ => first,

@@ -660,7 +660,7 @@ type Balance struct {
 	// Available The balance minus the holds that would reduce it.
 	Available Int `json:"available"`
 
-	// Balance The posted total of the normal side minus that of the other side, in minor units. It can be negative.
+	// Balance The posted total of the account's normal side minus that of the other side, in minor units. It can be negative.
 	Balance Int `json:"balance"`
 
 	// CreditsPending The total of pending credits, in minor units.
@@ -1443,7 +1443,7 @@ type StoredAccount struct {
 	// AvailableWithOverdraft `available` plus `overdraft_limit`: what the account can still pay. Absent if it has no overdraft.
 	AvailableWithOverdraft Int `json:"available_with_overdraft,omitempty,omitzero"`
 
-	// Balance The posted total of the normal side minus that of the other side, in minor units. It can be negative.
+	// Balance The posted total of the account's normal side minus that of the other side, in minor units. It can be negative.
 	Balance Int `json:"balance"`
 
 	// Code The account's code in the chart of accounts.
@@ -1557,7 +1557,7 @@ type StoredTransfer struct {
 	// Code The user-defined transfer category.
 	Code uint16 `json:"code"`
 
-	// CreditAccount An account's four running totals.
+	// CreditAccount The credit account's totals afterwards, unless a policy hides them.
 	CreditAccount *Totals `json:"credit_account,omitempty"`
 
 	// CreditAccountID The credited account.
@@ -1566,7 +1566,7 @@ type StoredTransfer struct {
 	// Creditor Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
 	Creditor *Party `json:"creditor,omitempty"`
 
-	// DebitAccount An account's four running totals.
+	// DebitAccount The debit account's totals afterwards, unless a policy hides them.
 	DebitAccount *Totals `json:"debit_account,omitempty"`
 
 	// DebitAccountID The debited account.
@@ -1794,10 +1794,10 @@ type TransferPage struct {
 
 // TransferResult The result of creating one transfer. `created` and `exists` include the totals of both accounts.
 type TransferResult struct {
-	// CreditAccount An account's four running totals.
+	// CreditAccount The credit account's totals afterwards, unless a policy hides them.
 	CreditAccount *Totals `json:"credit_account,omitempty"`
 
-	// DebitAccount An account's four running totals.
+	// DebitAccount The debit account's totals afterwards, unless a policy hides them.
 	DebitAccount *Totals `json:"debit_account,omitempty"`
 
 	// ID The assigned id, if the client did not choose one.

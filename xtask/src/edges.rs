@@ -2,10 +2,11 @@
 //! and no test file is left out of its crate's test binary.
 
 mod features;
+mod layers;
 mod rules;
 
 use anyhow::{Result, ensure};
-use rules::{BANS, Ban, EXCEPTIONS, FOLDERS, PUBLIC, SHARED};
+use rules::{BANS, Ban, FOLDERS, LAYERS, PUBLIC};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -27,6 +28,9 @@ pub fn check() -> Result<()> {
     let mut problems = pinned_dependencies(&metadata);
     problems.extend(folder_violations(&metadata, &workspace_root()));
     problems.extend(features::differences()?);
+    for (folder, layers) in LAYERS {
+        problems.extend(layers::violations(&workspace_root().join(folder), layers)?);
+    }
     let members: BTreeSet<&str> = packages(&metadata)
         .filter_map(|package| package["name"].as_str())
         .collect();
@@ -94,11 +98,7 @@ fn folder_of<'a>(directory: &'a Path, root: &Path) -> Option<&'a str> {
 
 /// The direct dependencies of shipped crates that no rule allows.
 fn folder_violations(metadata: &Value, root: &Path) -> Vec<String> {
-    let allows = |table: &[(&str, &[&str])], from: &str, to: &str| {
-        table
-            .iter()
-            .any(|(name, allowed)| *name == from && allowed.contains(&to))
-    };
+    let rank = |folder: &str| FOLDERS.iter().position(|it| *it == folder);
     let violation = |(package, dependency): (&Value, &Value)| {
         let name = package["name"].as_str()?;
         let folder = folder_of(Path::new(package["manifest_path"].as_str()?).parent()?, root)?;
@@ -106,12 +106,8 @@ fn folder_violations(metadata: &Value, root: &Path) -> Vec<String> {
         let Some(target_folder) = folder_of(Path::new(dependency["path"].as_str()?), root) else {
             return Some(format!("{name} ships, but depends on {target}"));
         };
-        let is_allowed = name == "shanraq"
-            || folder == target_folder
-            || allows(FOLDERS, folder, target_folder)
-            || (folder != PUBLIC && SHARED.contains(&target))
-            || allows(EXCEPTIONS, name, target)
-            || allows(EXCEPTIONS, name, target_folder);
+        let ranks = rank(folder).zip(rank(target_folder));
+        let is_allowed = name == "shanraq" || ranks.is_some_and(|(own, target)| target <= own);
         (!is_allowed).then(|| format!("{folder}/{name} depends on {target_folder}/{target}"))
     };
     dependencies(metadata).filter_map(violation).collect()
@@ -190,9 +186,8 @@ mod tests {
             ("engine/node", "engine/state", true),
             ("serving/api", "engine/node", true),
             ("engine/node", "serving/api", false),
-            ("engine/node", "cluster/regions", true),
+            ("cluster/backup", "serving/gateway", false),
             ("serving/server", "cluster/etcd", true),
-            ("serving/api", "cluster/etcd", false),
             ("shanraq-client", "engine/storage", false),
             ("unlisted/tool", "base/metrics", false),
             ("shanraq", "cli/bench", true),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::process::{capture, cargo, install_packages, run as run_command, target_folder, workspace_root};
 
-const PACKAGE_DIRECTORY: &str = "testing/chaos/libfuzzer";
+const PACKAGE_DIRECTORY: &str = "testing/chaos/guided-fuzz";
 const TARGET_VARIABLE: &str = "FUZZ_TARGET";
 /// The instrumentation of `cargo fuzz`, without the sanitizers, which need a nightly compiler.
 const RUSTFLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \

@@ -4,6 +4,11 @@ import type { Metadata } from "./json.js";
 
 export interface components {
   schemas: {
+    /** @description Accounts to be created, in order. */
+    CreateAccounts: {
+      /** @description The accounts. */
+      accounts: components["schemas"]["NewAccount"][];
+    };
     /** @description An account to be created. */
     NewAccount: {
       /**
@@ -18,14 +23,6 @@ export interface components {
       code: number;
       /** @description Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key. */
       id?: bigint;
-      /** @description Must be 0 or omitted, because a new account has no balance. */
-      debits_pending?: bigint;
-      /** @description Must be 0 or omitted, because a new account has no balance. */
-      debits_posted?: bigint;
-      /** @description Must be 0 or omitted, because a new account has no balance. */
-      credits_pending?: bigint;
-      /** @description Must be 0 or omitted, because a new account has no balance. */
-      credits_posted?: bigint;
       /** @description Flags that control the account's behaviour. */
       flags?: (
         | "linked"
@@ -35,10 +32,16 @@ export interface components {
         | "imported"
         | "closed"
       )[];
+      /** @description Must be 0 or omitted, because a new account has no balance. */
+      debits_pending?: bigint;
+      /** @description Must be 0 or omitted, because a new account has no balance. */
+      debits_posted?: bigint;
+      /** @description Must be 0 or omitted, because a new account has no balance. */
+      credits_pending?: bigint;
+      /** @description Must be 0 or omitted, because a new account has no balance. */
+      credits_posted?: bigint;
       /** @description Only with the `imported` flag: the event's original time, in nanoseconds since 1970. */
       timestamp?: bigint;
-      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
-      metadata?: Metadata;
       /** @description For your own reference, such as an order. */
       user_data_128?: bigint;
       /** @description For your own reference, such as a time. */
@@ -48,6 +51,13 @@ export interface components {
        * @description For your own reference, such as a place.
        */
       user_data_32?: number;
+      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
+      metadata?: Metadata;
+    };
+    /** @description Transfers to be created, in order. */
+    CreateTransfers: {
+      /** @description The transfers. */
+      transfers: components["schemas"]["NewTransfer"][];
     };
     /** @description A transfer to be created: money moves from the debit account to the credit account. */
     NewTransfer: {
@@ -93,10 +103,6 @@ export interface components {
       timestamp?: bigint;
       /** @description The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then. Nanoseconds since 1970, or RFC 3339. */
       not_before?: bigint | Date;
-      /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
-      reference?: string;
-      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
-      metadata?: Metadata;
       /** @description For your own reference, such as an order. */
       user_data_128?: bigint;
       /** @description For your own reference, such as a time. */
@@ -106,16 +112,69 @@ export interface components {
        * @description For your own reference, such as a place.
        */
       user_data_32?: number;
+      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
+      metadata?: Metadata;
+      /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
+      reference?: string;
     };
-    /** @description Accounts to be created, in order. */
-    CreateAccounts: {
-      /** @description The accounts. */
-      accounts: components["schemas"]["NewAccount"][];
+    /** @description A transaction between any number of accounts. Debits must equal credits in every ledger. */
+    CreateTransaction: {
+      /**
+       * Format: int32
+       * @description A user-defined transaction category; must not be 0.
+       */
+      code: number;
+      /** @description The debits and credits. */
+      postings: components["schemas"]["PostingInput"][];
+      /** @description Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key. */
+      id?: bigint;
+      /** @description The currency code for the postings that have neither `ledger` nor `currency`. */
+      currency?: string;
+      /** @description For your own reference, such as an order. */
+      user_data_128?: bigint;
+      /** @description For your own reference, such as a time. */
+      user_data_64?: bigint;
+      /**
+       * Format: int64
+       * @description For your own reference, such as a place.
+       */
+      user_data_32?: number;
+      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
+      metadata?: Metadata;
+      /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
+      reference?: string;
+      /** @description Whether to hold the amounts until the transaction is captured or voided. */
+      pending?: boolean;
+      /**
+       * Format: int64
+       * @description With `pending`: seconds until the hold expires, or 0 for never.
+       */
+      timeout?: number;
+      /** @description The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`. */
+      accounting_date?: string;
+      /** @description Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`. */
+      closing_entry?: boolean;
     };
-    /** @description Transfers to be created, in order. */
-    CreateTransfers: {
-      /** @description The transfers. */
-      transfers: components["schemas"]["NewTransfer"][];
+    /** @description One debit or credit of a new transaction. It needs `account_id` or `account_number`. It needs `ledger` or `currency`, unless the transaction has a `currency`. */
+    PostingInput: {
+      /**
+       * @description Whether the posting debits or credits the account.
+       * @enum {string}
+       */
+      side: "debit" | "credit";
+      /** @description In minor units; must be greater than 0. */
+      amount: bigint;
+      /** @description The account. */
+      account_id?: bigint;
+      /** @description The account's IBAN or other number, in place of `account_id`. */
+      account_number?: string;
+      /**
+       * Format: int64
+       * @description The account's ledger.
+       */
+      ledger?: number;
+      /** @description The code of the ledger's currency, such as EUR, in place of `ledger`. */
+      currency?: string;
     };
     /** @description Filters that must all match. A filter that is 0 or omitted matches everything. */
     QueryAccounts: {
@@ -192,760 +251,6 @@ export interface components {
       order?: "newest_first" | "oldest_first";
       /** @description The `next_page` value of the previous page. */
       page?: string;
-    };
-    /** @description An account's four running totals. */
-    Totals: {
-      /** @description The total of pending debits, in minor units. */
-      debits_pending: bigint;
-      /** @description The total of all posted debits, in minor units. */
-      debits_posted: bigint;
-      /** @description The total of pending credits, in minor units. */
-      credits_pending: bigint;
-      /** @description The total of all posted credits, in minor units. */
-      credits_posted: bigint;
-    };
-    /** @description The current state of an account. */
-    StoredAccount: {
-      /** @description The account's id. */
-      id: bigint;
-      /**
-       * Format: int64
-       * @description The account's ledger.
-       */
-      ledger: number;
-      /**
-       * Format: int32
-       * @description The account's code in the chart of accounts.
-       */
-      code: number;
-      /** @description Flags that control the account's behaviour. */
-      flags: (
-        | "linked"
-        | "debits_must_not_exceed_credits"
-        | "credits_must_not_exceed_debits"
-        | "history"
-        | "imported"
-        | "closed"
-      )[];
-      /** @description When the account was created, in nanoseconds since 1970. */
-      timestamp: bigint;
-      /** @description The total of pending debits, in minor units. */
-      debits_pending: bigint;
-      /** @description The total of all posted debits, in minor units. */
-      debits_posted: bigint;
-      /** @description The total of pending credits, in minor units. */
-      credits_pending: bigint;
-      /** @description The total of all posted credits, in minor units. */
-      credits_posted: bigint;
-      /** @description The posted total of the normal side minus that of the other side, in minor units. It can be negative. */
-      balance: bigint;
-      /** @description The balance minus the holds that would reduce it. */
-      available: bigint;
-      /**
-       * @description The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
-       * @enum {string}
-       */
-      normal_side: "credit" | "debit" | (string & {});
-      /** @description For your own reference, such as an order. */
-      user_data_128: bigint;
-      /** @description For your own reference, such as a time. */
-      user_data_64: bigint;
-      /**
-       * Format: int64
-       * @description For your own reference, such as a place.
-       */
-      user_data_32: number;
-      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
-      metadata?: Metadata;
-      /** @description Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read. */
-      metadata_withheld?: string;
-      /** @description The account's name, if it has one. */
-      name?: string;
-      /** @description Further search terms, if it has any. */
-      aliases?: string[];
-      /** @description The number that it was given, if any. */
-      account_number?: string;
-      /** @description How far its debits and holds may exceed its posted credits. Absent if it has no overdraft. */
-      overdraft_limit?: bigint;
-      /** @description `available` plus `overdraft_limit`: what the account can still pay. Absent if it has no overdraft. */
-      available_with_overdraft?: bigint;
-    };
-    /** @description A page of accounts. */
-    AccountPage: {
-      /** @description The accounts. */
-      accounts: components["schemas"]["StoredAccount"][];
-      /** @description Pass this as `page` to get the next page. Absent on the last page. */
-      next_page?: string;
-      /** @description In a search: whether further accounts match. */
-      has_more?: boolean;
-    };
-    /** @description The results of creating accounts. */
-    AccountResults: {
-      /** @description One for each account, in order. */
-      results: components["schemas"]["AccountResult"][];
-    };
-    /** @description The result of creating one account. */
-    AccountResult: {
-      /**
-       * @description The result code. `created` and `exists` both mean that the account exists as requested.
-       * @enum {string}
-       */
-      result:
-        | "created"
-        | "exists"
-        | "linked_event_failed"
-        | "linked_event_chain_open"
-        | "imported_event_expected"
-        | "imported_event_not_expected"
-        | "timestamp_must_be_zero"
-        | "imported_event_timestamp_out_of_range"
-        | "imported_event_timestamp_must_not_advance"
-        | "reserved_flag"
-        | "id_must_not_be_zero"
-        | "id_must_not_be_int_max"
-        | "exists_with_different_flags"
-        | "exists_with_different_user_data_128"
-        | "exists_with_different_user_data_64"
-        | "exists_with_different_user_data_32"
-        | "exists_with_different_ledger"
-        | "exists_with_different_code"
-        | "exists_with_different_metadata"
-        | "flags_are_mutually_exclusive"
-        | "debits_pending_must_be_zero"
-        | "debits_posted_must_be_zero"
-        | "credits_pending_must_be_zero"
-        | "credits_posted_must_be_zero"
-        | "ledger_must_not_be_zero"
-        | "code_must_not_be_zero"
-        | "imported_event_timestamp_must_not_regress"
-        | (string & {});
-      /** @description When the event was applied, in nanoseconds since 1970. */
-      timestamp: bigint;
-      /** @description The id derived from the Idempotency-Key. */
-      id?: bigint;
-    };
-    /** @description An account's totals at a point in time. */
-    Balance: {
-      /** @description The account. */
-      account_id: bigint;
-      /** @description The timestamp of the account's last entry up to that time, or 0 if there is none. */
-      timestamp: bigint;
-      /** @description The total of pending debits, in minor units. */
-      debits_pending: bigint;
-      /** @description The total of all posted debits, in minor units. */
-      debits_posted: bigint;
-      /** @description The total of pending credits, in minor units. */
-      credits_pending: bigint;
-      /** @description The total of all posted credits, in minor units. */
-      credits_posted: bigint;
-      /** @description The posted total of the normal side minus that of the other side, in minor units. It can be negative. */
-      balance: bigint;
-      /** @description The balance minus the holds that would reduce it. */
-      available: bigint;
-      /**
-       * @description The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
-       * @enum {string}
-       */
-      normal_side: "credit" | "debit" | (string & {});
-    };
-    /** @description An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` and payments add `hold` and `refunds`. */
-    StoredTransfer: {
-      /**
-       * @description `expiry` means that the hold `pending_id` timed out and was released; `id` is then 0.
-       * @enum {string}
-       */
-      kind: "transfer" | "expiry" | (string & {});
-      /** @description The transfer's id. */
-      id: bigint;
-      /** @description The debited account. */
-      debit_account_id: bigint;
-      /** @description The credited account. */
-      credit_account_id: bigint;
-      /** @description The amount moved or held, in minor units. */
-      amount: bigint;
-      /** @description The hold that this transfer posted or voided, or 0 for none. */
-      pending_id: bigint;
-      /**
-       * Format: int64
-       * @description Seconds until a hold expires, or 0 for never.
-       */
-      timeout: number;
-      /**
-       * Format: int64
-       * @description The ledger of both accounts.
-       */
-      ledger: number;
-      /**
-       * Format: int32
-       * @description The user-defined transfer category.
-       */
-      code: number;
-      /** @description Flags that select the kind of transfer. */
-      flags: (
-        | "linked"
-        | "pending"
-        | "post_pending_transfer"
-        | "void_pending_transfer"
-        | "balancing_debit"
-        | "balancing_credit"
-        | "closing_debit"
-        | "closing_credit"
-        | "imported"
-        | "scheduled"
-      )[];
-      /** @description When the event was applied, in nanoseconds since 1970. */
-      timestamp: bigint;
-      /** @description For your own reference, such as an order. */
-      user_data_128: bigint;
-      /** @description For your own reference, such as a time. */
-      user_data_64: bigint;
-      /**
-       * Format: int64
-       * @description For your own reference, such as a place.
-       */
-      user_data_32: number;
-      debit_account?: components["schemas"]["Totals"];
-      credit_account?: components["schemas"]["Totals"];
-      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
-      metadata?: Metadata;
-      /** @description Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read. */
-      metadata_withheld?: string;
-      hold?: components["schemas"]["HoldStatus"];
-      refunds?: components["schemas"]["RefundStatus"];
-      /** @description The transfer that this one refunds. */
-      refund_of?: bigint;
-      /** @description For a hold that continues another after a capture with `final: false` or an adjustment: the first hold. */
-      renewal_of?: bigint;
-      /** @description The transaction of which it is a leg. Absent if that was booked before rules version 9. */
-      transaction_id?: bigint;
-      /** @description Only from `getTransfer`: the transfers of its linked chain, if you may read several. */
-      leg_ids?: string[];
-      /** @description Its own reference, or that of its transaction, hold or refunded original. */
-      reference?: string;
-      /** @description The `remittance` or `description` of its own or its inherited metadata. */
-      description?: string;
-      debtor?: components["schemas"]["Party"];
-      creditor?: components["schemas"]["Party"];
-      /** @description What the metadata of its transaction, hold and refunded original adds to its own. */
-      inherited_metadata?: Metadata;
-      /** @description True if what it inherits is missing, because another shard could not be reached. */
-      incomplete?: boolean;
-      /** @description The day that it states for the financial reports, such as 2026-11-30. */
-      accounting_date?: string;
-      /** @description True if it is marked as closing a year. */
-      closing_entry?: boolean;
-      /** @description True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states. */
-      pooled?: boolean;
-    };
-    /** @description A page of transfers. */
-    TransferPage: {
-      /** @description The transfers. */
-      transfers: components["schemas"]["StoredTransfer"][];
-      /** @description Pass this as `page` to get the next page. Absent on the last page. */
-      next_page?: string;
-      /** @description In a lookup: the ids that are omitted because their transfers are still scheduled. */
-      scheduled?: string[];
-    };
-    /** @description The results of creating transfers. */
-    TransferResults: {
-      /** @description One for each transfer, in order. */
-      results: components["schemas"]["TransferResult"][];
-    };
-    /** @description The result of creating one transfer. `created` and `exists` include the totals of both accounts. */
-    TransferResult: {
-      /**
-       * @description The result code. `created` and `exists` both mean that the transfer was applied exactly once.
-       * @enum {string}
-       */
-      result:
-        | "created"
-        | "exists"
-        | "linked_event_failed"
-        | "linked_event_chain_open"
-        | "imported_event_expected"
-        | "imported_event_not_expected"
-        | "timestamp_must_be_zero"
-        | "imported_event_timestamp_out_of_range"
-        | "imported_event_timestamp_must_not_advance"
-        | "reserved_flag"
-        | "id_must_not_be_zero"
-        | "id_must_not_be_int_max"
-        | "exists_with_different_flags"
-        | "exists_with_different_pending_id"
-        | "exists_with_different_timeout"
-        | "exists_with_different_debit_account_id"
-        | "exists_with_different_credit_account_id"
-        | "exists_with_different_amount"
-        | "exists_with_different_user_data_128"
-        | "exists_with_different_user_data_64"
-        | "exists_with_different_user_data_32"
-        | "exists_with_different_ledger"
-        | "exists_with_different_code"
-        | "exists_with_different_metadata"
-        | "id_already_failed"
-        | "flags_are_mutually_exclusive"
-        | "debit_account_id_must_not_be_zero"
-        | "debit_account_id_must_not_be_int_max"
-        | "credit_account_id_must_not_be_zero"
-        | "credit_account_id_must_not_be_int_max"
-        | "accounts_must_be_different"
-        | "pending_id_must_be_zero"
-        | "pending_id_must_not_be_zero"
-        | "pending_id_must_not_be_int_max"
-        | "pending_id_must_be_different"
-        | "timeout_reserved_for_pending_transfer"
-        | "closing_transfer_must_be_pending"
-        | "ledger_must_not_be_zero"
-        | "code_must_not_be_zero"
-        | "debit_account_not_found"
-        | "credit_account_not_found"
-        | "accounts_must_have_the_same_ledger"
-        | "transfer_must_have_the_same_ledger_as_accounts"
-        | "pending_transfer_not_found"
-        | "pending_transfer_not_pending"
-        | "pending_transfer_has_different_debit_account_id"
-        | "pending_transfer_has_different_credit_account_id"
-        | "pending_transfer_has_different_ledger"
-        | "pending_transfer_has_different_code"
-        | "exceeds_pending_transfer_amount"
-        | "pending_transfer_has_different_amount"
-        | "pending_transfer_already_posted"
-        | "pending_transfer_already_voided"
-        | "pending_transfer_expired"
-        | "imported_event_timestamp_must_not_regress"
-        | "imported_event_timestamp_must_postdate_debit_account"
-        | "imported_event_timestamp_must_postdate_credit_account"
-        | "imported_event_timeout_must_be_zero"
-        | "debit_account_already_closed"
-        | "credit_account_already_closed"
-        | "overflows_debits_pending"
-        | "overflows_credits_pending"
-        | "overflows_debits_posted"
-        | "overflows_credits_posted"
-        | "overflows_debits"
-        | "overflows_credits"
-        | "overflows_timeout"
-        | "exceeds_credits"
-        | "exceeds_debits"
-        | "not_before_must_not_be_zero"
-        | "not_before_out_of_range"
-        | "exists_with_different_not_before"
-        | "scheduled_transfer_cancelled"
-        | (string & {});
-      /** @description When the event was applied, in nanoseconds since 1970. */
-      timestamp: bigint;
-      debit_account?: components["schemas"]["Totals"];
-      credit_account?: components["schemas"]["Totals"];
-      /** @description The assigned id, if the client did not choose one. */
-      id?: bigint;
-      /**
-       * @description With `id_already_failed`: the reason for the original failure, if known.
-       * @enum {string}
-       */
-      reason?:
-        | "created"
-        | "exists"
-        | "linked_event_failed"
-        | "linked_event_chain_open"
-        | "imported_event_expected"
-        | "imported_event_not_expected"
-        | "timestamp_must_be_zero"
-        | "imported_event_timestamp_out_of_range"
-        | "imported_event_timestamp_must_not_advance"
-        | "reserved_flag"
-        | "id_must_not_be_zero"
-        | "id_must_not_be_int_max"
-        | "exists_with_different_flags"
-        | "exists_with_different_pending_id"
-        | "exists_with_different_timeout"
-        | "exists_with_different_debit_account_id"
-        | "exists_with_different_credit_account_id"
-        | "exists_with_different_amount"
-        | "exists_with_different_user_data_128"
-        | "exists_with_different_user_data_64"
-        | "exists_with_different_user_data_32"
-        | "exists_with_different_ledger"
-        | "exists_with_different_code"
-        | "exists_with_different_metadata"
-        | "id_already_failed"
-        | "flags_are_mutually_exclusive"
-        | "debit_account_id_must_not_be_zero"
-        | "debit_account_id_must_not_be_int_max"
-        | "credit_account_id_must_not_be_zero"
-        | "credit_account_id_must_not_be_int_max"
-        | "accounts_must_be_different"
-        | "pending_id_must_be_zero"
-        | "pending_id_must_not_be_zero"
-        | "pending_id_must_not_be_int_max"
-        | "pending_id_must_be_different"
-        | "timeout_reserved_for_pending_transfer"
-        | "closing_transfer_must_be_pending"
-        | "ledger_must_not_be_zero"
-        | "code_must_not_be_zero"
-        | "debit_account_not_found"
-        | "credit_account_not_found"
-        | "accounts_must_have_the_same_ledger"
-        | "transfer_must_have_the_same_ledger_as_accounts"
-        | "pending_transfer_not_found"
-        | "pending_transfer_not_pending"
-        | "pending_transfer_has_different_debit_account_id"
-        | "pending_transfer_has_different_credit_account_id"
-        | "pending_transfer_has_different_ledger"
-        | "pending_transfer_has_different_code"
-        | "exceeds_pending_transfer_amount"
-        | "pending_transfer_has_different_amount"
-        | "pending_transfer_already_posted"
-        | "pending_transfer_already_voided"
-        | "pending_transfer_expired"
-        | "imported_event_timestamp_must_not_regress"
-        | "imported_event_timestamp_must_postdate_debit_account"
-        | "imported_event_timestamp_must_postdate_credit_account"
-        | "imported_event_timeout_must_be_zero"
-        | "debit_account_already_closed"
-        | "credit_account_already_closed"
-        | "overflows_debits_pending"
-        | "overflows_credits_pending"
-        | "overflows_debits_posted"
-        | "overflows_credits_posted"
-        | "overflows_debits"
-        | "overflows_credits"
-        | "overflows_timeout"
-        | "exceeds_credits"
-        | "exceeds_debits"
-        | "not_before_must_not_be_zero"
-        | "not_before_out_of_range"
-        | "exists_with_different_not_before"
-        | "scheduled_transfer_cancelled"
-        | (string & {});
-      /** @description `limit` or `compliance`, if such a control refused the transfer. The id is then used up. */
-      refused_by?: string;
-    };
-    /** @description The results of cancelling transfers. */
-    CancelResults: {
-      /** @description One for each id, in order. */
-      results: components["schemas"]["CancelResult"][];
-    };
-    /** @description The result of cancelling one scheduled transfer. */
-    CancelResult: {
-      /** @description The transfer's id. */
-      id: bigint;
-      /**
-       * @description `cancelled`, `already_cancelled`, or the reason for the rejection.
-       * @enum {string}
-       */
-      result:
-        | "cancelled"
-        | "already_cancelled"
-        | "transfer_not_found"
-        | "transfer_not_scheduled"
-        | "transfer_already_applied"
-        | "transfer_already_failed"
-        | (string & {});
-    };
-    /** @description One debit or credit of a transaction. */
-    Posting: {
-      /** @description The account. */
-      account_id: bigint;
-      /**
-       * Format: int64
-       * @description The account's ledger.
-       */
-      ledger: number;
-      /**
-       * @description Whether the posting debits or credits the account.
-       * @enum {string}
-       */
-      side: "debit" | "credit";
-      /** @description In minor units; must be greater than 0. */
-      amount: bigint;
-    };
-    /** @description One debit or credit of a new transaction. It needs `account_id` or `account_number`. It needs `ledger` or `currency`, unless the transaction has a `currency`. */
-    PostingInput: {
-      /**
-       * @description Whether the posting debits or credits the account.
-       * @enum {string}
-       */
-      side: "debit" | "credit";
-      /** @description In minor units; must be greater than 0. */
-      amount: bigint;
-      /** @description The account. */
-      account_id?: bigint;
-      /** @description The account's IBAN or other number, in place of `account_id`. */
-      account_number?: string;
-      /**
-       * Format: int64
-       * @description The account's ledger.
-       */
-      ledger?: number;
-      /** @description The code of the ledger's currency, such as EUR, in place of `ledger`. */
-      currency?: string;
-    };
-    /** @description A transaction between any number of accounts. Debits must equal credits in every ledger. */
-    CreateTransaction: {
-      /** @description The debits and credits. */
-      postings: components["schemas"]["PostingInput"][];
-      /**
-       * Format: int32
-       * @description A user-defined transaction category; must not be 0.
-       */
-      code: number;
-      /** @description Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key. */
-      id?: bigint;
-      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
-      metadata?: Metadata;
-      /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
-      reference?: string;
-      /** @description The currency code for the postings that have neither `ledger` nor `currency`. */
-      currency?: string;
-      /** @description Whether to hold the amounts until the transaction is captured or voided. */
-      pending?: boolean;
-      /**
-       * Format: int64
-       * @description With `pending`: seconds until the hold expires, or 0 for never.
-       */
-      timeout?: number;
-      /** @description The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`. */
-      accounting_date?: string;
-      /** @description Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`. */
-      closing_entry?: boolean;
-      /** @description For your own reference, such as an order. */
-      user_data_128?: bigint;
-      /** @description For your own reference, such as a time. */
-      user_data_64?: bigint;
-      /**
-       * Format: int64
-       * @description For your own reference, such as a place.
-       */
-      user_data_32?: number;
-    };
-    /** @description The result of creating a transaction. */
-    TransactionResult: {
-      /**
-       * @description `committed`, `already_committed`, or the reason why no money moved.
-       * @enum {string}
-       */
-      result:
-        | "committed"
-        | "already_committed"
-        | "created"
-        | "exists"
-        | "linked_event_failed"
-        | "linked_event_chain_open"
-        | "imported_event_expected"
-        | "imported_event_not_expected"
-        | "timestamp_must_be_zero"
-        | "imported_event_timestamp_out_of_range"
-        | "imported_event_timestamp_must_not_advance"
-        | "reserved_flag"
-        | "id_must_not_be_zero"
-        | "id_must_not_be_int_max"
-        | "exists_with_different_flags"
-        | "exists_with_different_pending_id"
-        | "exists_with_different_timeout"
-        | "exists_with_different_debit_account_id"
-        | "exists_with_different_credit_account_id"
-        | "exists_with_different_amount"
-        | "exists_with_different_user_data_128"
-        | "exists_with_different_user_data_64"
-        | "exists_with_different_user_data_32"
-        | "exists_with_different_ledger"
-        | "exists_with_different_code"
-        | "exists_with_different_metadata"
-        | "id_already_failed"
-        | "flags_are_mutually_exclusive"
-        | "debit_account_id_must_not_be_zero"
-        | "debit_account_id_must_not_be_int_max"
-        | "credit_account_id_must_not_be_zero"
-        | "credit_account_id_must_not_be_int_max"
-        | "accounts_must_be_different"
-        | "pending_id_must_be_zero"
-        | "pending_id_must_not_be_zero"
-        | "pending_id_must_not_be_int_max"
-        | "pending_id_must_be_different"
-        | "timeout_reserved_for_pending_transfer"
-        | "closing_transfer_must_be_pending"
-        | "ledger_must_not_be_zero"
-        | "code_must_not_be_zero"
-        | "debit_account_not_found"
-        | "credit_account_not_found"
-        | "accounts_must_have_the_same_ledger"
-        | "transfer_must_have_the_same_ledger_as_accounts"
-        | "pending_transfer_not_found"
-        | "pending_transfer_not_pending"
-        | "pending_transfer_has_different_debit_account_id"
-        | "pending_transfer_has_different_credit_account_id"
-        | "pending_transfer_has_different_ledger"
-        | "pending_transfer_has_different_code"
-        | "exceeds_pending_transfer_amount"
-        | "pending_transfer_has_different_amount"
-        | "pending_transfer_already_posted"
-        | "pending_transfer_already_voided"
-        | "pending_transfer_expired"
-        | "imported_event_timestamp_must_not_regress"
-        | "imported_event_timestamp_must_postdate_debit_account"
-        | "imported_event_timestamp_must_postdate_credit_account"
-        | "imported_event_timeout_must_be_zero"
-        | "debit_account_already_closed"
-        | "credit_account_already_closed"
-        | "overflows_debits_pending"
-        | "overflows_credits_pending"
-        | "overflows_debits_posted"
-        | "overflows_credits_posted"
-        | "overflows_debits"
-        | "overflows_credits"
-        | "overflows_timeout"
-        | "exceeds_credits"
-        | "exceeds_debits"
-        | "not_before_must_not_be_zero"
-        | "not_before_out_of_range"
-        | "exists_with_different_not_before"
-        | "scheduled_transfer_cancelled"
-        | (string & {});
-      /** @description The transaction's id. */
-      id: bigint;
-      /** @description The transfers that the transaction was split into, in order. */
-      transfers: components["schemas"]["TransferResult"][];
-      /**
-       * Format: int32
-       * @description The zero-based index of the transfer that made the transaction fail.
-       */
-      failed_transfer?: number;
-      /** @description For a repeat of a held transaction: `open` if all of it is still held. Otherwise `partly_open`, `posted`, `voided`, `expired`, or `resolved` if you may not read which. */
-      hold_state?: string;
-    };
-    /** @description The sums of a transaction's transfers in one ledger, in minor units, as far as you may read its captures and refunds. */
-    TransactionTotals: {
-      /**
-       * Format: int64
-       * @description The ledger's number.
-       */
-      ledger: number;
-      /** @description What is still reserved. */
-      held: bigint;
-      /** @description What was posted, at once or by a capture. */
-      captured: bigint;
-      /** @description How much of that was refunded. */
-      refunded: bigint;
-      /** @description How much of that can still be refunded. */
-      refundable: bigint;
-    };
-    /** @description A committed transaction. */
-    StoredTransaction: {
-      /** @description The transaction's id. */
-      id: bigint;
-      /** @description When the event was applied, in nanoseconds since 1970. */
-      timestamp: bigint;
-      /**
-       * Format: int32
-       * @description The user-defined transaction category.
-       */
-      code: number;
-      /** @description The debits and credits, summed by account and side. A capture omits what it only released or kept. */
-      postings: components["schemas"]["Posting"][];
-      /** @description The transfers that the transaction was split into, in order. */
-      transfers: components["schemas"]["StoredTransfer"][];
-      /** @description For your own reference, such as an order. */
-      user_data_128: bigint;
-      /** @description For your own reference, such as a time. */
-      user_data_64: bigint;
-      /**
-       * Format: int64
-       * @description For your own reference, such as a place.
-       */
-      user_data_32: number;
-      /**
-       * @description `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
-       * @enum {string}
-       */
-      state?: "held" | "booked" | "voided" | "expired" | "partly_refunded" | "refunded" | (string & {});
-      /** @description What has become of its amounts, for each ledger. */
-      totals?: components["schemas"]["TransactionTotals"][];
-      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
-      metadata?: Metadata;
-      /** @description Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read. */
-      metadata_withheld?: string;
-    };
-    /** @description A transaction directly after a change. */
-    TransactionUpdate: {
-      /** @description The id of the transaction that was booked or held. */
-      id: bigint;
-      /**
-       * Format: int32
-       * @description The user-defined transaction category.
-       */
-      code: number;
-      /**
-       * @description `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
-       * @enum {string}
-       */
-      state: "held" | "booked" | "voided" | "expired" | "partly_refunded" | "refunded" | (string & {});
-      /** @description What has become of its amounts, for each ledger. */
-      totals: components["schemas"]["TransactionTotals"][];
-      /** @description The debits and credits, as they were first booked or held. */
-      postings: components["schemas"]["Posting"][];
-      /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
-      reference?: string;
-      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
-      metadata?: Metadata;
-    };
-    /** @description An error response (RFC 9457). */
-    Problem: {
-      /** @description A URN that names the kind of problem. */
-      type: string;
-      /** @description A human-readable summary of the kind of problem. */
-      title: string;
-      /**
-       * Format: int32
-       * @description The HTTP status.
-       */
-      status: number;
-      /** @description A stable error code. Clients should match on this field. */
-      code: string;
-      /** @description A human-readable explanation of this error. */
-      detail: string;
-      /**
-       * @description `unknown` means that the request may have been applied. Retry it with the same ids or the same Idempotency-Key.
-       * @enum {string}
-       */
-      outcome: "nothing_done" | "unknown" | (string & {});
-      /** @description The number of the pending proposal that holds the request. */
-      proposal?: string;
-      /** @description A JSON pointer to the invalid field (RFC 6901). */
-      pointer?: string;
-      /** @description The invalid parameter. */
-      parameter?: string;
-      /** @description The invalid header. */
-      header?: string;
-      /**
-       * @description The transfer exists but is still scheduled.
-       * @enum {string}
-       */
-      state?: "scheduled" | (string & {});
-      /** @description The due time of that transfer, in nanoseconds since 1970. */
-      not_before?: string;
-      /** @description For a refused or conflicting transfer: the result code, such as `exceeds_credits`. */
-      result?: string;
-      /** @description `limit` or `compliance`, if such a control refused the transfer. The id is then used up. */
-      refused_by?: string;
-      /** @description Whether the transfer's id is used up, so that another attempt needs a new one. */
-      new_id_required?: boolean;
-      /** @description The transfers of a batch that the policies deny. Absent if that could reveal a hidden record. */
-      forbidden?: number[];
-      /**
-       * Format: int32
-       * @description The 1-based line of the JSON syntax error.
-       */
-      line?: number;
-      /**
-       * Format: int32
-       * @description The 1-based column of the JSON syntax error.
-       */
-      column?: number;
-      /**
-       * Format: int64
-       * @description How many milliseconds to wait before retrying.
-       */
-      retry_after_ms?: number;
     };
     /** @description A partial or full refund. */
     CreateRefund: {
@@ -1110,6 +415,641 @@ export interface components {
       /** @description How far the account's debits and holds may exceed its posted credits, in minor units. 0 removes the limit. */
       limit: bigint;
     };
+    /** @description The results of creating accounts. */
+    AccountResults: {
+      /** @description One for each account, in order. */
+      results: components["schemas"]["AccountResult"][];
+    };
+    /** @description The result of creating one account. */
+    AccountResult: {
+      /**
+       * @description The result code. `created` and `exists` both mean that the account exists as requested.
+       * @enum {string}
+       */
+      result:
+        | "created"
+        | "exists"
+        | "linked_event_failed"
+        | "linked_event_chain_open"
+        | "imported_event_expected"
+        | "imported_event_not_expected"
+        | "timestamp_must_be_zero"
+        | "imported_event_timestamp_out_of_range"
+        | "imported_event_timestamp_must_not_advance"
+        | "reserved_flag"
+        | "id_must_not_be_zero"
+        | "id_must_not_be_int_max"
+        | "exists_with_different_flags"
+        | "exists_with_different_user_data_128"
+        | "exists_with_different_user_data_64"
+        | "exists_with_different_user_data_32"
+        | "exists_with_different_ledger"
+        | "exists_with_different_code"
+        | "exists_with_different_metadata"
+        | "flags_are_mutually_exclusive"
+        | "debits_pending_must_be_zero"
+        | "debits_posted_must_be_zero"
+        | "credits_pending_must_be_zero"
+        | "credits_posted_must_be_zero"
+        | "ledger_must_not_be_zero"
+        | "code_must_not_be_zero"
+        | "imported_event_timestamp_must_not_regress"
+        | (string & {});
+      /** @description When the event was applied, in nanoseconds since 1970. */
+      timestamp: bigint;
+      /** @description The id derived from the Idempotency-Key. */
+      id?: bigint;
+    };
+    /** @description The results of creating transfers. */
+    TransferResults: {
+      /** @description One for each transfer, in order. */
+      results: components["schemas"]["TransferResult"][];
+    };
+    /** @description The result of creating one transfer. `created` and `exists` include the totals of both accounts. */
+    TransferResult: {
+      /**
+       * @description The result code. `created` and `exists` both mean that the transfer was applied exactly once.
+       * @enum {string}
+       */
+      result:
+        | "created"
+        | "exists"
+        | "linked_event_failed"
+        | "linked_event_chain_open"
+        | "imported_event_expected"
+        | "imported_event_not_expected"
+        | "timestamp_must_be_zero"
+        | "imported_event_timestamp_out_of_range"
+        | "imported_event_timestamp_must_not_advance"
+        | "reserved_flag"
+        | "id_must_not_be_zero"
+        | "id_must_not_be_int_max"
+        | "exists_with_different_flags"
+        | "exists_with_different_pending_id"
+        | "exists_with_different_timeout"
+        | "exists_with_different_debit_account_id"
+        | "exists_with_different_credit_account_id"
+        | "exists_with_different_amount"
+        | "exists_with_different_user_data_128"
+        | "exists_with_different_user_data_64"
+        | "exists_with_different_user_data_32"
+        | "exists_with_different_ledger"
+        | "exists_with_different_code"
+        | "exists_with_different_metadata"
+        | "id_already_failed"
+        | "flags_are_mutually_exclusive"
+        | "debit_account_id_must_not_be_zero"
+        | "debit_account_id_must_not_be_int_max"
+        | "credit_account_id_must_not_be_zero"
+        | "credit_account_id_must_not_be_int_max"
+        | "accounts_must_be_different"
+        | "pending_id_must_be_zero"
+        | "pending_id_must_not_be_zero"
+        | "pending_id_must_not_be_int_max"
+        | "pending_id_must_be_different"
+        | "timeout_reserved_for_pending_transfer"
+        | "closing_transfer_must_be_pending"
+        | "ledger_must_not_be_zero"
+        | "code_must_not_be_zero"
+        | "debit_account_not_found"
+        | "credit_account_not_found"
+        | "accounts_must_have_the_same_ledger"
+        | "transfer_must_have_the_same_ledger_as_accounts"
+        | "pending_transfer_not_found"
+        | "pending_transfer_not_pending"
+        | "pending_transfer_has_different_debit_account_id"
+        | "pending_transfer_has_different_credit_account_id"
+        | "pending_transfer_has_different_ledger"
+        | "pending_transfer_has_different_code"
+        | "exceeds_pending_transfer_amount"
+        | "pending_transfer_has_different_amount"
+        | "pending_transfer_already_posted"
+        | "pending_transfer_already_voided"
+        | "pending_transfer_expired"
+        | "imported_event_timestamp_must_not_regress"
+        | "imported_event_timestamp_must_postdate_debit_account"
+        | "imported_event_timestamp_must_postdate_credit_account"
+        | "imported_event_timeout_must_be_zero"
+        | "debit_account_already_closed"
+        | "credit_account_already_closed"
+        | "overflows_debits_pending"
+        | "overflows_credits_pending"
+        | "overflows_debits_posted"
+        | "overflows_credits_posted"
+        | "overflows_debits"
+        | "overflows_credits"
+        | "overflows_timeout"
+        | "exceeds_credits"
+        | "exceeds_debits"
+        | "not_before_must_not_be_zero"
+        | "not_before_out_of_range"
+        | "exists_with_different_not_before"
+        | "scheduled_transfer_cancelled"
+        | (string & {});
+      /** @description When the event was applied, in nanoseconds since 1970. */
+      timestamp: bigint;
+      /** @description The assigned id, if the client did not choose one. */
+      id?: bigint;
+      /** @description The debit account's totals afterwards, unless a policy hides them. */
+      debit_account?: components["schemas"]["Totals"];
+      /** @description The credit account's totals afterwards, unless a policy hides them. */
+      credit_account?: components["schemas"]["Totals"];
+      /**
+       * @description With `id_already_failed`: the reason for the original failure, if known.
+       * @enum {string}
+       */
+      reason?:
+        | "created"
+        | "exists"
+        | "linked_event_failed"
+        | "linked_event_chain_open"
+        | "imported_event_expected"
+        | "imported_event_not_expected"
+        | "timestamp_must_be_zero"
+        | "imported_event_timestamp_out_of_range"
+        | "imported_event_timestamp_must_not_advance"
+        | "reserved_flag"
+        | "id_must_not_be_zero"
+        | "id_must_not_be_int_max"
+        | "exists_with_different_flags"
+        | "exists_with_different_pending_id"
+        | "exists_with_different_timeout"
+        | "exists_with_different_debit_account_id"
+        | "exists_with_different_credit_account_id"
+        | "exists_with_different_amount"
+        | "exists_with_different_user_data_128"
+        | "exists_with_different_user_data_64"
+        | "exists_with_different_user_data_32"
+        | "exists_with_different_ledger"
+        | "exists_with_different_code"
+        | "exists_with_different_metadata"
+        | "id_already_failed"
+        | "flags_are_mutually_exclusive"
+        | "debit_account_id_must_not_be_zero"
+        | "debit_account_id_must_not_be_int_max"
+        | "credit_account_id_must_not_be_zero"
+        | "credit_account_id_must_not_be_int_max"
+        | "accounts_must_be_different"
+        | "pending_id_must_be_zero"
+        | "pending_id_must_not_be_zero"
+        | "pending_id_must_not_be_int_max"
+        | "pending_id_must_be_different"
+        | "timeout_reserved_for_pending_transfer"
+        | "closing_transfer_must_be_pending"
+        | "ledger_must_not_be_zero"
+        | "code_must_not_be_zero"
+        | "debit_account_not_found"
+        | "credit_account_not_found"
+        | "accounts_must_have_the_same_ledger"
+        | "transfer_must_have_the_same_ledger_as_accounts"
+        | "pending_transfer_not_found"
+        | "pending_transfer_not_pending"
+        | "pending_transfer_has_different_debit_account_id"
+        | "pending_transfer_has_different_credit_account_id"
+        | "pending_transfer_has_different_ledger"
+        | "pending_transfer_has_different_code"
+        | "exceeds_pending_transfer_amount"
+        | "pending_transfer_has_different_amount"
+        | "pending_transfer_already_posted"
+        | "pending_transfer_already_voided"
+        | "pending_transfer_expired"
+        | "imported_event_timestamp_must_not_regress"
+        | "imported_event_timestamp_must_postdate_debit_account"
+        | "imported_event_timestamp_must_postdate_credit_account"
+        | "imported_event_timeout_must_be_zero"
+        | "debit_account_already_closed"
+        | "credit_account_already_closed"
+        | "overflows_debits_pending"
+        | "overflows_credits_pending"
+        | "overflows_debits_posted"
+        | "overflows_credits_posted"
+        | "overflows_debits"
+        | "overflows_credits"
+        | "overflows_timeout"
+        | "exceeds_credits"
+        | "exceeds_debits"
+        | "not_before_must_not_be_zero"
+        | "not_before_out_of_range"
+        | "exists_with_different_not_before"
+        | "scheduled_transfer_cancelled"
+        | (string & {});
+      /** @description `limit` or `compliance`, if such a control refused the transfer. The id is then used up. */
+      refused_by?: string;
+    };
+    /** @description An account's four running totals. */
+    Totals: {
+      /** @description The total of pending debits, in minor units. */
+      debits_pending: bigint;
+      /** @description The total of all posted debits, in minor units. */
+      debits_posted: bigint;
+      /** @description The total of pending credits, in minor units. */
+      credits_pending: bigint;
+      /** @description The total of all posted credits, in minor units. */
+      credits_posted: bigint;
+    };
+    /** @description The result of creating a transaction. */
+    TransactionResult: {
+      /**
+       * @description `committed`, `already_committed`, or the reason why no money moved.
+       * @enum {string}
+       */
+      result:
+        | "committed"
+        | "already_committed"
+        | "created"
+        | "exists"
+        | "linked_event_failed"
+        | "linked_event_chain_open"
+        | "imported_event_expected"
+        | "imported_event_not_expected"
+        | "timestamp_must_be_zero"
+        | "imported_event_timestamp_out_of_range"
+        | "imported_event_timestamp_must_not_advance"
+        | "reserved_flag"
+        | "id_must_not_be_zero"
+        | "id_must_not_be_int_max"
+        | "exists_with_different_flags"
+        | "exists_with_different_pending_id"
+        | "exists_with_different_timeout"
+        | "exists_with_different_debit_account_id"
+        | "exists_with_different_credit_account_id"
+        | "exists_with_different_amount"
+        | "exists_with_different_user_data_128"
+        | "exists_with_different_user_data_64"
+        | "exists_with_different_user_data_32"
+        | "exists_with_different_ledger"
+        | "exists_with_different_code"
+        | "exists_with_different_metadata"
+        | "id_already_failed"
+        | "flags_are_mutually_exclusive"
+        | "debit_account_id_must_not_be_zero"
+        | "debit_account_id_must_not_be_int_max"
+        | "credit_account_id_must_not_be_zero"
+        | "credit_account_id_must_not_be_int_max"
+        | "accounts_must_be_different"
+        | "pending_id_must_be_zero"
+        | "pending_id_must_not_be_zero"
+        | "pending_id_must_not_be_int_max"
+        | "pending_id_must_be_different"
+        | "timeout_reserved_for_pending_transfer"
+        | "closing_transfer_must_be_pending"
+        | "ledger_must_not_be_zero"
+        | "code_must_not_be_zero"
+        | "debit_account_not_found"
+        | "credit_account_not_found"
+        | "accounts_must_have_the_same_ledger"
+        | "transfer_must_have_the_same_ledger_as_accounts"
+        | "pending_transfer_not_found"
+        | "pending_transfer_not_pending"
+        | "pending_transfer_has_different_debit_account_id"
+        | "pending_transfer_has_different_credit_account_id"
+        | "pending_transfer_has_different_ledger"
+        | "pending_transfer_has_different_code"
+        | "exceeds_pending_transfer_amount"
+        | "pending_transfer_has_different_amount"
+        | "pending_transfer_already_posted"
+        | "pending_transfer_already_voided"
+        | "pending_transfer_expired"
+        | "imported_event_timestamp_must_not_regress"
+        | "imported_event_timestamp_must_postdate_debit_account"
+        | "imported_event_timestamp_must_postdate_credit_account"
+        | "imported_event_timeout_must_be_zero"
+        | "debit_account_already_closed"
+        | "credit_account_already_closed"
+        | "overflows_debits_pending"
+        | "overflows_credits_pending"
+        | "overflows_debits_posted"
+        | "overflows_credits_posted"
+        | "overflows_debits"
+        | "overflows_credits"
+        | "overflows_timeout"
+        | "exceeds_credits"
+        | "exceeds_debits"
+        | "not_before_must_not_be_zero"
+        | "not_before_out_of_range"
+        | "exists_with_different_not_before"
+        | "scheduled_transfer_cancelled"
+        | (string & {});
+      /** @description The transaction's id. */
+      id: bigint;
+      /** @description The transfers that the transaction was split into, in order. */
+      transfers: components["schemas"]["TransferResult"][];
+      /**
+       * Format: int32
+       * @description The zero-based index of the transfer that made the transaction fail.
+       */
+      failed_transfer?: number;
+      /** @description For a repeat of a held transaction: `open` if all of it is still held. Otherwise `partly_open`, `posted`, `voided`, `expired`, or `resolved` if you may not read which. */
+      hold_state?: string;
+    };
+    /** @description A page of accounts. */
+    AccountPage: {
+      /** @description The accounts. */
+      accounts: components["schemas"]["StoredAccount"][];
+      /** @description In a search: whether further accounts match. */
+      has_more?: boolean;
+      /** @description Pass this as `page` to get the next page. Absent on the last page. */
+      next_page?: string;
+    };
+    /** @description The current state of an account. */
+    StoredAccount: {
+      /** @description The account's id. */
+      id: bigint;
+      /** @description The total of pending debits, in minor units. */
+      debits_pending: bigint;
+      /** @description The total of all posted debits, in minor units. */
+      debits_posted: bigint;
+      /** @description The total of pending credits, in minor units. */
+      credits_pending: bigint;
+      /** @description The total of all posted credits, in minor units. */
+      credits_posted: bigint;
+      /** @description The posted total of the account's normal side minus that of the other side, in minor units. It can be negative. */
+      balance: bigint;
+      /** @description The balance minus the holds that would reduce it. */
+      available: bigint;
+      /**
+       * @description The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
+       * @enum {string}
+       */
+      normal_side: "debit" | "credit" | (string & {});
+      /** @description For your own reference, such as an order. */
+      user_data_128: bigint;
+      /** @description For your own reference, such as a time. */
+      user_data_64: bigint;
+      /**
+       * Format: int64
+       * @description For your own reference, such as a place.
+       */
+      user_data_32: number;
+      /**
+       * Format: int64
+       * @description The account's ledger.
+       */
+      ledger: number;
+      /**
+       * Format: int32
+       * @description The account's code in the chart of accounts.
+       */
+      code: number;
+      /** @description Flags that control the account's behaviour. */
+      flags: (
+        | "linked"
+        | "debits_must_not_exceed_credits"
+        | "credits_must_not_exceed_debits"
+        | "history"
+        | "imported"
+        | "closed"
+      )[];
+      /** @description When the account was created, in nanoseconds since 1970. */
+      timestamp: bigint;
+      /** @description How far its debits and holds may exceed its posted credits. Absent if it has no overdraft. */
+      overdraft_limit?: bigint;
+      /** @description `available` plus `overdraft_limit`: what the account can still pay. Absent if it has no overdraft. */
+      available_with_overdraft?: bigint;
+      /** @description The account's name, if it has one. */
+      name?: string;
+      /** @description Further search terms, if it has any. */
+      aliases?: string[];
+      /** @description The number that it was given, if any. */
+      account_number?: string;
+      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
+      metadata?: Metadata;
+      /** @description Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read. */
+      metadata_withheld?: string;
+    };
+    /** @description A page of transfers. */
+    TransferPage: {
+      /** @description The transfers. */
+      transfers: components["schemas"]["StoredTransfer"][];
+      /** @description In a lookup: the ids that are omitted because their transfers are still scheduled. */
+      scheduled?: string[];
+      /** @description Pass this as `page` to get the next page. Absent on the last page. */
+      next_page?: string;
+    };
+    /** @description An applied transfer, with the resulting totals of each account that you may read. Only `getTransfer` and payments add `hold` and `refunds`. */
+    StoredTransfer: {
+      /**
+       * @description `expiry` means that the hold `pending_id` timed out and was released; `id` is then 0.
+       * @enum {string}
+       */
+      kind: "transfer" | "expiry" | (string & {});
+      /** @description The transfer's id. */
+      id: bigint;
+      /** @description The debited account. */
+      debit_account_id: bigint;
+      /** @description The credited account. */
+      credit_account_id: bigint;
+      /** @description The amount moved or held, in minor units. */
+      amount: bigint;
+      /** @description The hold that this transfer posted or voided, or 0 for none. */
+      pending_id: bigint;
+      /** @description For your own reference, such as an order. */
+      user_data_128: bigint;
+      /** @description For your own reference, such as a time. */
+      user_data_64: bigint;
+      /**
+       * Format: int64
+       * @description For your own reference, such as a place.
+       */
+      user_data_32: number;
+      /**
+       * Format: int64
+       * @description Seconds until a hold expires, or 0 for never.
+       */
+      timeout: number;
+      /**
+       * Format: int64
+       * @description The ledger of both accounts.
+       */
+      ledger: number;
+      /**
+       * Format: int32
+       * @description The user-defined transfer category.
+       */
+      code: number;
+      /** @description Flags that select the kind of transfer. */
+      flags: (
+        | "linked"
+        | "pending"
+        | "post_pending_transfer"
+        | "void_pending_transfer"
+        | "balancing_debit"
+        | "balancing_credit"
+        | "closing_debit"
+        | "closing_credit"
+        | "imported"
+        | "scheduled"
+      )[];
+      /** @description When the event was applied, in nanoseconds since 1970. */
+      timestamp: bigint;
+      /** @description The debit account's totals afterwards, unless a policy hides them. */
+      debit_account?: components["schemas"]["Totals"];
+      /** @description The credit account's totals afterwards, unless a policy hides them. */
+      credit_account?: components["schemas"]["Totals"];
+      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
+      metadata?: Metadata;
+      /** @description Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read. */
+      metadata_withheld?: string;
+      hold?: components["schemas"]["HoldStatus"];
+      refunds?: components["schemas"]["RefundStatus"];
+      /** @description Only from `getTransfer`: the transfers of its linked chain, if you may read several. */
+      leg_ids?: string[];
+      /** @description The transaction of which it is a leg. Absent if that was booked before rules version 9. */
+      transaction_id?: bigint;
+      /** @description The transfer that this one refunds. */
+      refund_of?: bigint;
+      /** @description For a hold that continues another after a capture with `final: false` or an adjustment: the first hold. */
+      renewal_of?: bigint;
+      /** @description Its own reference, or that of its transaction, hold or refunded original. */
+      reference?: string;
+      /** @description The `remittance` or `description` of its own or its inherited metadata. */
+      description?: string;
+      debtor?: components["schemas"]["Party"];
+      creditor?: components["schemas"]["Party"];
+      /** @description What the metadata of its transaction, hold and refunded original adds to its own. */
+      inherited_metadata?: Metadata;
+      /** @description True if what it inherits is missing, because another shard could not be reached. */
+      incomplete?: boolean;
+      /** @description True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states. */
+      pooled?: boolean;
+      /** @description The day that it states for the financial reports, such as 2026-11-30. */
+      accounting_date?: string;
+      /** @description True if it is marked as closing a year. */
+      closing_entry?: boolean;
+    };
+    /** @description What became of a hold. */
+    HoldStatus: {
+      /**
+       * @description `open` while the amount is reserved.
+       * @enum {string}
+       */
+      state: "open" | "posted" | "voided" | "expired" | (string & {});
+      /** @description When the hold times out, or would have, in nanoseconds since 1970. Absent if it has no timeout. */
+      expires_at?: bigint;
+      /** @description When the hold was posted, voided or expired, in nanoseconds since 1970. */
+      resolved_at?: bigint;
+      /** @description The id of the transfer that posted or voided the hold. */
+      resolved_by?: bigint;
+      /** @description The part of the hold that was posted, in minor units. The rest was released, unless the hold was renewed. */
+      posted_amount?: bigint;
+      /** @description The hold that continues this one after a capture with `final: false` or an adjustment. */
+      renewed_by?: bigint;
+    };
+    /** @description The refunds of a transfer, as far as you may read them. */
+    RefundStatus: {
+      /** @description The sum of the refunds, in minor units. */
+      refunded: bigint;
+      /** @description How much more can be refunded, in minor units. */
+      refundable: bigint;
+      /** @description The ids of up to 1,000 refunds, oldest first. */
+      ids: bigint[];
+    };
+    /** @description Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that. */
+    Party: {
+      /** @description The name of the person or company. */
+      name?: string;
+      /** @description An IBAN or another account number. */
+      account_number?: string;
+      /** @description The BIC or clearing system member id that the payment states. */
+      bank?: string;
+      /** @description The town of the address that the payment states. */
+      town?: string;
+      /** @description The country of that address, as stated. */
+      country?: string;
+    };
+    /** @description An account's totals at a point in time. */
+    Balance: {
+      /** @description The account. */
+      account_id: bigint;
+      /** @description The timestamp of the account's last entry up to that time, or 0 if there is none. */
+      timestamp: bigint;
+      /** @description The total of pending debits, in minor units. */
+      debits_pending: bigint;
+      /** @description The total of all posted debits, in minor units. */
+      debits_posted: bigint;
+      /** @description The total of pending credits, in minor units. */
+      credits_pending: bigint;
+      /** @description The total of all posted credits, in minor units. */
+      credits_posted: bigint;
+      /** @description The posted total of the account's normal side minus that of the other side, in minor units. It can be negative. */
+      balance: bigint;
+      /** @description The balance minus the holds that would reduce it. */
+      available: bigint;
+      /**
+       * @description The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
+       * @enum {string}
+       */
+      normal_side: "debit" | "credit" | (string & {});
+    };
+    /** @description A committed transaction. */
+    StoredTransaction: {
+      /** @description The transaction's id. */
+      id: bigint;
+      /** @description When the event was applied, in nanoseconds since 1970. */
+      timestamp: bigint;
+      /**
+       * Format: int32
+       * @description The user-defined transaction category.
+       */
+      code: number;
+      /** @description For your own reference, such as an order. */
+      user_data_128: bigint;
+      /** @description For your own reference, such as a time. */
+      user_data_64: bigint;
+      /**
+       * Format: int64
+       * @description For your own reference, such as a place.
+       */
+      user_data_32: number;
+      /** @description The debits and credits, summed by account and side. A capture omits what it only released or kept. */
+      postings: components["schemas"]["Posting"][];
+      /** @description The transfers that the transaction was split into, in order. */
+      transfers: components["schemas"]["StoredTransfer"][];
+      /**
+       * @description `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+       * @enum {string}
+       */
+      state?: "held" | "booked" | "voided" | "expired" | "partly_refunded" | "refunded" | (string & {});
+      /** @description What has become of its amounts, for each ledger. */
+      totals?: components["schemas"]["TransactionTotals"][];
+      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
+      metadata?: Metadata;
+      /** @description Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read. */
+      metadata_withheld?: string;
+    };
+    /** @description One debit or credit of a transaction. */
+    Posting: {
+      /** @description The account. */
+      account_id: bigint;
+      /**
+       * Format: int64
+       * @description The account's ledger.
+       */
+      ledger: number;
+      /**
+       * @description Whether the posting debits or credits the account.
+       * @enum {string}
+       */
+      side: "debit" | "credit";
+      /** @description In minor units; must be greater than 0. */
+      amount: bigint;
+    };
+    /** @description The sums of a transaction's transfers in one ledger, in minor units, as far as you may read its captures and refunds. */
+    TransactionTotals: {
+      /**
+       * Format: int64
+       * @description The ledger's number.
+       */
+      ledger: number;
+      /** @description What is still reserved. */
+      held: bigint;
+      /** @description What was posted, at once or by a capture. */
+      captured: bigint;
+      /** @description How much of that was refunded. */
+      refunded: bigint;
+      /** @description How much of that can still be refunded. */
+      refundable: bigint;
+    };
     /** @description A transfer that the ledger has accepted. */
     Booking: {
       /** @description The id of the transfer, or of the transaction that captures, voids, adjusts or refunds another. */
@@ -1175,6 +1115,28 @@ export interface components {
       searched_back_to?: bigint;
       /** @description Pass it as `page` to continue. Absent on the last page. */
       next_page?: string;
+    };
+    /** @description The results of cancelling transfers. */
+    CancelResults: {
+      /** @description One for each id, in order. */
+      results: components["schemas"]["CancelResult"][];
+    };
+    /** @description The result of cancelling one scheduled transfer. */
+    CancelResult: {
+      /** @description The transfer's id. */
+      id: bigint;
+      /**
+       * @description `cancelled`, `already_cancelled`, or the reason for the rejection.
+       * @enum {string}
+       */
+      result:
+        | "cancelled"
+        | "already_cancelled"
+        | "transfer_not_found"
+        | "transfer_not_scheduled"
+        | "transfer_already_applied"
+        | "transfer_already_failed"
+        | (string & {});
     };
     /** @description A page of events. */
     EventPage: {
@@ -1330,45 +1292,87 @@ export interface components {
       /** @description In minor units. */
       overdraft_limit: bigint;
     };
-    /** @description What became of a hold. */
-    HoldStatus: {
+    /** @description An error response (RFC 9457). */
+    Problem: {
+      /** @description A URN that names the kind of problem. */
+      type: string;
+      /** @description A human-readable summary of the kind of problem. */
+      title: string;
       /**
-       * @description `open` while the amount is reserved.
+       * Format: int32
+       * @description The HTTP status.
+       */
+      status: number;
+      /** @description A stable error code. Clients should match on this field. */
+      code: string;
+      /** @description A human-readable explanation of this error. */
+      detail: string;
+      /**
+       * @description `unknown` means that the request may have been applied. Retry it with the same ids or the same Idempotency-Key.
        * @enum {string}
        */
-      state: "open" | "posted" | "voided" | "expired" | (string & {});
-      /** @description When the hold times out, or would have, in nanoseconds since 1970. Absent if it has no timeout. */
-      expires_at?: bigint;
-      /** @description When the hold was posted, voided or expired, in nanoseconds since 1970. */
-      resolved_at?: bigint;
-      /** @description The id of the transfer that posted or voided the hold. */
-      resolved_by?: bigint;
-      /** @description The part of the hold that was posted, in minor units. The rest was released, unless the hold was renewed. */
-      posted_amount?: bigint;
-      /** @description The hold that continues this one after a capture with `final: false` or an adjustment. */
-      renewed_by?: bigint;
+      outcome: "nothing_done" | "unknown" | (string & {});
+      /** @description A JSON pointer to the invalid field (RFC 6901). */
+      pointer?: string;
+      /** @description The invalid parameter. */
+      parameter?: string;
+      /** @description The invalid header. */
+      header?: string;
+      /**
+       * Format: int32
+       * @description The 1-based line of the JSON syntax error.
+       */
+      line?: number;
+      /**
+       * Format: int32
+       * @description The 1-based column of the JSON syntax error.
+       */
+      column?: number;
+      /**
+       * Format: int64
+       * @description How many milliseconds to wait before retrying.
+       */
+      retry_after_ms?: number;
+      /**
+       * @description The transfer exists but is still scheduled.
+       * @enum {string}
+       */
+      state?: "scheduled" | (string & {});
+      /** @description The due time of that transfer, in nanoseconds since 1970. */
+      not_before?: string;
+      /** @description For a refused or conflicting transfer: the result code, such as `exceeds_credits`. */
+      result?: string;
+      /** @description `limit` or `compliance`, if such a control refused the transfer. The id is then used up. */
+      refused_by?: string;
+      /** @description Whether the transfer's id is used up, so that another attempt needs a new one. */
+      new_id_required?: boolean;
+      /** @description The number of the pending proposal that holds the request. */
+      proposal?: string;
+      /** @description The transfers of a batch that the policies deny. Absent if that could reveal a hidden record. */
+      forbidden?: number[];
     };
-    /** @description The refunds of a transfer, as far as you may read them. */
-    RefundStatus: {
-      /** @description The sum of the refunds, in minor units. */
-      refunded: bigint;
-      /** @description How much more can be refunded, in minor units. */
-      refundable: bigint;
-      /** @description The ids of up to 1,000 refunds, oldest first. */
-      ids: bigint[];
-    };
-    /** @description Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that. */
-    Party: {
-      /** @description The name of the person or company. */
-      name?: string;
-      /** @description An IBAN or another account number. */
-      account_number?: string;
-      /** @description The BIC or clearing system member id that the payment states. */
-      bank?: string;
-      /** @description The town of the address that the payment states. */
-      town?: string;
-      /** @description The country of that address, as stated. */
-      country?: string;
+    /** @description A transaction directly after a change. */
+    TransactionUpdate: {
+      /** @description The id of the transaction that was booked or held. */
+      id: bigint;
+      /**
+       * Format: int32
+       * @description The user-defined transaction category.
+       */
+      code: number;
+      /**
+       * @description `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+       * @enum {string}
+       */
+      state: "held" | "booked" | "voided" | "expired" | "partly_refunded" | "refunded" | (string & {});
+      /** @description What has become of its amounts, for each ledger. */
+      totals: components["schemas"]["TransactionTotals"][];
+      /** @description The debits and credits, as they were first booked or held. */
+      postings: components["schemas"]["Posting"][];
+      /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
+      reference?: string;
+      /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
+      metadata?: Metadata;
     };
   };
   responses: never;
@@ -1379,6 +1383,7 @@ export interface components {
 }
 
 export const shapes = {
+  CreateAccounts: { required: ["accounts"], fields: { accounts: ["NewAccount"] } },
   NewAccount: {
     required: ["ledger", "code"],
     fields: {
@@ -1390,12 +1395,13 @@ export const shapes = {
       credits_pending: "u128",
       credits_posted: "u128",
       timestamp: "u64",
-      metadata: "metadata",
       user_data_128: "u128",
       user_data_64: "u64",
       user_data_32: 4294967295,
+      metadata: "metadata",
     },
   },
+  CreateTransfers: { required: ["transfers"], fields: { transfers: ["NewTransfer"] } },
   NewTransfer: {
     required: ["amount"],
     fields: {
@@ -1409,14 +1415,26 @@ export const shapes = {
       code: 65535,
       timestamp: "u64",
       not_before: "time",
-      metadata: "metadata",
       user_data_128: "u128",
       user_data_64: "u64",
       user_data_32: 4294967295,
+      metadata: "metadata",
     },
   },
-  CreateAccounts: { required: ["accounts"], fields: { accounts: ["NewAccount"] } },
-  CreateTransfers: { required: ["transfers"], fields: { transfers: ["NewTransfer"] } },
+  CreateTransaction: {
+    required: ["code", "postings"],
+    fields: {
+      code: 65535,
+      postings: ["PostingInput"],
+      id: "u128",
+      user_data_128: "u128",
+      user_data_64: "u64",
+      user_data_32: 4294967295,
+      metadata: "metadata",
+      timeout: 4294967295,
+    },
+  },
+  PostingInput: { required: ["side", "amount"], fields: { amount: "u128", account_id: "u128", ledger: 4294967295 } },
   QueryAccounts: {
     required: [],
     fields: {
@@ -1443,167 +1461,6 @@ export const shapes = {
       limit: 8190,
     },
   },
-  Totals: {
-    required: ["debits_pending", "debits_posted", "credits_pending", "credits_posted"],
-    fields: { debits_pending: "u128", debits_posted: "u128", credits_pending: "u128", credits_posted: "u128" },
-  },
-  StoredAccount: {
-    required: [
-      "id",
-      "ledger",
-      "code",
-      "flags",
-      "timestamp",
-      "debits_pending",
-      "debits_posted",
-      "credits_pending",
-      "credits_posted",
-      "balance",
-      "available",
-      "normal_side",
-      "user_data_128",
-      "user_data_64",
-      "user_data_32",
-    ],
-    fields: {
-      id: "u128",
-      ledger: 4294967295,
-      code: 65535,
-      timestamp: "u64",
-      debits_pending: "u128",
-      debits_posted: "u128",
-      credits_pending: "u128",
-      credits_posted: "u128",
-      balance: "u128",
-      available: "u128",
-      user_data_128: "u128",
-      user_data_64: "u64",
-      user_data_32: 4294967295,
-      metadata: "metadata",
-      overdraft_limit: "u128",
-      available_with_overdraft: "u128",
-    },
-  },
-  AccountPage: { required: ["accounts"], fields: { accounts: ["StoredAccount"] } },
-  AccountResults: { required: ["results"], fields: { results: ["AccountResult"] } },
-  AccountResult: { required: ["result", "timestamp"], fields: { timestamp: "u64", id: "u128" } },
-  Balance: {
-    required: [
-      "account_id",
-      "timestamp",
-      "debits_pending",
-      "debits_posted",
-      "credits_pending",
-      "credits_posted",
-      "balance",
-      "available",
-      "normal_side",
-    ],
-    fields: {
-      account_id: "u128",
-      timestamp: "u64",
-      debits_pending: "u128",
-      debits_posted: "u128",
-      credits_pending: "u128",
-      credits_posted: "u128",
-      balance: "u128",
-      available: "u128",
-    },
-  },
-  StoredTransfer: {
-    required: [
-      "kind",
-      "id",
-      "debit_account_id",
-      "credit_account_id",
-      "amount",
-      "pending_id",
-      "timeout",
-      "ledger",
-      "code",
-      "flags",
-      "timestamp",
-      "user_data_128",
-      "user_data_64",
-      "user_data_32",
-    ],
-    fields: {
-      id: "u128",
-      debit_account_id: "u128",
-      credit_account_id: "u128",
-      amount: "u128",
-      pending_id: "u128",
-      timeout: 4294967295,
-      ledger: 4294967295,
-      code: 65535,
-      timestamp: "u64",
-      user_data_128: "u128",
-      user_data_64: "u64",
-      user_data_32: 4294967295,
-      debit_account: "Totals",
-      credit_account: "Totals",
-      metadata: "metadata",
-      hold: "HoldStatus",
-      refunds: "RefundStatus",
-      refund_of: "u128",
-      renewal_of: "u128",
-      transaction_id: "u128",
-      debtor: "Party",
-      creditor: "Party",
-      inherited_metadata: "metadata",
-    },
-  },
-  TransferPage: { required: ["transfers"], fields: { transfers: ["StoredTransfer"] } },
-  TransferResults: { required: ["results"], fields: { results: ["TransferResult"] } },
-  TransferResult: {
-    required: ["result", "timestamp"],
-    fields: { timestamp: "u64", debit_account: "Totals", credit_account: "Totals", id: "u128" },
-  },
-  CancelResults: { required: ["results"], fields: { results: ["CancelResult"] } },
-  CancelResult: { required: ["id", "result"], fields: { id: "u128" } },
-  Posting: {
-    required: ["account_id", "ledger", "side", "amount"],
-    fields: { account_id: "u128", ledger: 4294967295, amount: "u128" },
-  },
-  PostingInput: { required: ["side", "amount"], fields: { amount: "u128", account_id: "u128", ledger: 4294967295 } },
-  CreateTransaction: {
-    required: ["postings", "code"],
-    fields: {
-      postings: ["PostingInput"],
-      code: 65535,
-      id: "u128",
-      metadata: "metadata",
-      timeout: 4294967295,
-      user_data_128: "u128",
-      user_data_64: "u64",
-      user_data_32: 4294967295,
-    },
-  },
-  TransactionResult: { required: ["result", "id", "transfers"], fields: { id: "u128", transfers: ["TransferResult"] } },
-  TransactionTotals: {
-    required: ["ledger", "held", "captured", "refunded", "refundable"],
-    fields: { ledger: 4294967295, held: "u128", captured: "u128", refunded: "u128", refundable: "u128" },
-  },
-  StoredTransaction: {
-    required: ["id", "timestamp", "code", "postings", "transfers", "user_data_128", "user_data_64", "user_data_32"],
-    fields: {
-      id: "u128",
-      timestamp: "u64",
-      code: 65535,
-      postings: ["Posting"],
-      transfers: ["StoredTransfer"],
-      user_data_128: "u128",
-      user_data_64: "u64",
-      user_data_32: 4294967295,
-      totals: ["TransactionTotals"],
-      metadata: "metadata",
-    },
-  },
-  TransactionUpdate: {
-    required: ["id", "code", "state", "totals", "postings"],
-    fields: { id: "u128", code: 65535, totals: ["TransactionTotals"], postings: ["Posting"], metadata: "metadata" },
-  },
-  Problem: { required: ["type", "title", "status", "code", "detail", "outcome"], fields: {} },
   CreateRefund: { required: ["amount"], fields: { amount: "u128", id: "u128", metadata: "metadata" } },
   CreateReversal: { required: [], fields: { id: "u128", metadata: "metadata" } },
   RefundTransaction: {
@@ -1649,6 +1506,155 @@ export const shapes = {
   ReplayWebhook: { required: [], fields: {} },
   RotateWebhookSecret: { required: [], fields: { overlap_hours: 4294967295 } },
   SetOverdraft: { required: ["limit"], fields: { limit: "u128" } },
+  AccountResults: { required: ["results"], fields: { results: ["AccountResult"] } },
+  AccountResult: { required: ["result", "timestamp"], fields: { timestamp: "u64", id: "u128" } },
+  TransferResults: { required: ["results"], fields: { results: ["TransferResult"] } },
+  TransferResult: {
+    required: ["result", "timestamp"],
+    fields: { timestamp: "u64", id: "u128", debit_account: "Totals", credit_account: "Totals" },
+  },
+  Totals: {
+    required: ["debits_pending", "debits_posted", "credits_pending", "credits_posted"],
+    fields: { debits_pending: "u128", debits_posted: "u128", credits_pending: "u128", credits_posted: "u128" },
+  },
+  TransactionResult: { required: ["result", "id", "transfers"], fields: { id: "u128", transfers: ["TransferResult"] } },
+  AccountPage: { required: ["accounts"], fields: { accounts: ["StoredAccount"] } },
+  StoredAccount: {
+    required: [
+      "id",
+      "debits_pending",
+      "debits_posted",
+      "credits_pending",
+      "credits_posted",
+      "balance",
+      "available",
+      "normal_side",
+      "user_data_128",
+      "user_data_64",
+      "user_data_32",
+      "ledger",
+      "code",
+      "flags",
+      "timestamp",
+    ],
+    fields: {
+      id: "u128",
+      debits_pending: "u128",
+      debits_posted: "u128",
+      credits_pending: "u128",
+      credits_posted: "u128",
+      balance: "u128",
+      available: "u128",
+      user_data_128: "u128",
+      user_data_64: "u64",
+      user_data_32: 4294967295,
+      ledger: 4294967295,
+      code: 65535,
+      timestamp: "u64",
+      overdraft_limit: "u128",
+      available_with_overdraft: "u128",
+      metadata: "metadata",
+    },
+  },
+  TransferPage: { required: ["transfers"], fields: { transfers: ["StoredTransfer"] } },
+  StoredTransfer: {
+    required: [
+      "kind",
+      "id",
+      "debit_account_id",
+      "credit_account_id",
+      "amount",
+      "pending_id",
+      "user_data_128",
+      "user_data_64",
+      "user_data_32",
+      "timeout",
+      "ledger",
+      "code",
+      "flags",
+      "timestamp",
+    ],
+    fields: {
+      id: "u128",
+      debit_account_id: "u128",
+      credit_account_id: "u128",
+      amount: "u128",
+      pending_id: "u128",
+      user_data_128: "u128",
+      user_data_64: "u64",
+      user_data_32: 4294967295,
+      timeout: 4294967295,
+      ledger: 4294967295,
+      code: 65535,
+      timestamp: "u64",
+      debit_account: "Totals",
+      credit_account: "Totals",
+      metadata: "metadata",
+      hold: "HoldStatus",
+      refunds: "RefundStatus",
+      transaction_id: "u128",
+      refund_of: "u128",
+      renewal_of: "u128",
+      debtor: "Party",
+      creditor: "Party",
+      inherited_metadata: "metadata",
+    },
+  },
+  HoldStatus: {
+    required: ["state"],
+    fields: { expires_at: "u128", resolved_at: "u128", resolved_by: "u128", posted_amount: "u128", renewed_by: "u128" },
+  },
+  RefundStatus: {
+    required: ["refunded", "refundable", "ids"],
+    fields: { refunded: "u128", refundable: "u128", ids: ["u128"] },
+  },
+  Party: { required: [], fields: {} },
+  Balance: {
+    required: [
+      "account_id",
+      "timestamp",
+      "debits_pending",
+      "debits_posted",
+      "credits_pending",
+      "credits_posted",
+      "balance",
+      "available",
+      "normal_side",
+    ],
+    fields: {
+      account_id: "u128",
+      timestamp: "u64",
+      debits_pending: "u128",
+      debits_posted: "u128",
+      credits_pending: "u128",
+      credits_posted: "u128",
+      balance: "u128",
+      available: "u128",
+    },
+  },
+  StoredTransaction: {
+    required: ["id", "timestamp", "code", "user_data_128", "user_data_64", "user_data_32", "postings", "transfers"],
+    fields: {
+      id: "u128",
+      timestamp: "u64",
+      code: 65535,
+      user_data_128: "u128",
+      user_data_64: "u64",
+      user_data_32: 4294967295,
+      postings: ["Posting"],
+      transfers: ["StoredTransfer"],
+      totals: ["TransactionTotals"],
+      metadata: "metadata",
+    },
+  },
+  Posting: {
+    required: ["account_id", "ledger", "side", "amount"],
+    fields: { account_id: "u128", ledger: 4294967295, amount: "u128" },
+  },
+  TransactionTotals: {
+    required: ["ledger", "held", "captured", "refunded", "refundable"],
+    fields: { ledger: 4294967295, held: "u128", captured: "u128", refunded: "u128", refundable: "u128" },
+  },
   Booking: {
     required: ["id", "status", "timestamp", "repeated"],
     fields: { id: "u128", timestamp: "u128", amount: "u128" },
@@ -1666,6 +1672,8 @@ export const shapes = {
     fields: { legs: ["StoredTransfer"], follow_ups: ["StoredTransfer"] },
   },
   PaymentPage: { required: ["payments"], fields: { payments: ["Payment"], searched_back_to: "u64" } },
+  CancelResults: { required: ["results"], fields: { results: ["CancelResult"] } },
+  CancelResult: { required: ["id", "result"], fields: { id: "u128" } },
   EventPage: { required: ["events", "cursor", "has_more"], fields: { events: ["Event"] } },
   Event: { required: ["id", "type", "timestamp", "cursor", "data"], fields: { data: "EventData" } },
   EventData: {
@@ -1702,13 +1710,9 @@ export const shapes = {
     required: ["account_id", "overdraft_limit"],
     fields: { account_id: "u128", overdraft_limit: "u128" },
   },
-  HoldStatus: {
-    required: ["state"],
-    fields: { expires_at: "u128", resolved_at: "u128", resolved_by: "u128", posted_amount: "u128", renewed_by: "u128" },
+  Problem: { required: ["type", "title", "status", "code", "detail", "outcome"], fields: {} },
+  TransactionUpdate: {
+    required: ["id", "code", "state", "totals", "postings"],
+    fields: { id: "u128", code: 65535, totals: ["TransactionTotals"], postings: ["Posting"], metadata: "metadata" },
   },
-  RefundStatus: {
-    required: ["refunded", "refundable", "ids"],
-    fields: { refunded: "u128", refundable: "u128", ids: ["u128"] },
-  },
-  Party: { required: [], fields: {} },
 };

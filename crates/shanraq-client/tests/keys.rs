@@ -31,7 +31,7 @@ async fn post(address: &Address, key: Option<&str>, path: &'static str, body: Va
 async fn enable_authentication(node: &Node, address: &Address) -> [String; 2] {
     let time_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     let proof =
-        &storage::first_administrator_proofs(node.keys(), &auth::bootstrap_message("root", time_s))[0];
+        &storage::first_administrator_proofs(node.keys(), &gateway::bootstrap_message("root", time_s))[0];
     let bootstrap_request = json!({ "name": "root", "time": time_s.to_string(), "proof": proof });
     let key_of = |response: Value| response["key"].as_str().unwrap().to_owned();
     let root_key = key_of(post(address, None, "/v1/access/open", bootstrap_request).await);

@@ -241,7 +241,7 @@ fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(2),
         Err(error) => {
-            eprintln!("shanraq: {}", service::causes::format_chain(&error));
+            eprintln!("shanraq: {}", runtime::causes::format_chain(&error));
             ExitCode::FAILURE
         }
     }

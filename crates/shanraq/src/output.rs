@@ -7,13 +7,12 @@
 use anyhow::{Context, Result};
 use api_types::accounts::AccountPage;
 use api_types::values::Uint64;
+use cli_client::books::Currencies;
+use cli_client::grpc::Descriptions;
+use cli_client::response::Response;
 use ledger::{AccountFlags, Balances};
-use remote::books::Currencies;
-use remote::grpc::Descriptions;
-use remote::response::Response;
 use serde_json::{Value, json};
-use wire::convert;
-use wire::v1 as proto;
+use wire::{convert, v1 as proto};
 
 /// The field order in text output. Other fields follow alphabetically.
 const FIELD_ORDER: &[&str] = &[
@@ -145,7 +144,7 @@ pub fn given_parameters(parameters: &[(&str, Option<&str>)]) -> String {
     let encode = |(name, value): &(&str, Option<&str>)| {
         Some(format!(
             "{name}={}&",
-            remote::admin_client::encode_path_segment((*value)?)
+            cli_client::admin_client::encode_path_segment((*value)?)
         ))
     };
     parameters.iter().filter_map(encode).collect()

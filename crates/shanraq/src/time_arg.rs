@@ -2,10 +2,10 @@
 
 use crate::commands::time_zone;
 use anyhow::{Context, Error, Result, ensure};
+use cli_client::grpc::RemoteArgs;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use remote::grpc::RemoteArgs;
 use std::str::FromStr;
 
 /// A date, RFC 3339, or nanoseconds since 1970.

@@ -2,7 +2,7 @@
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command, Error};
-use remote::amount::AmountArg;
+use cli_client::amount::AmountArg;
 use std::io::IsTerminal as _;
 
 /// Adds the subcommand's options to an unknown-argument error, unless clap has a better suggestion.

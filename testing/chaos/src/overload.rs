@@ -4,12 +4,12 @@
 //! The clients make plain gRPC calls and never retry, because the client library would hide a broken connection.
 
 use crate::polling::eventually;
-use crate::test_cluster::{remove_cluster, run_command, stop_cluster};
+use crate::test_cluster::remove_cluster;
 use anyhow::{Context, Result, ensure};
 use client::tls::{Credentials, TlsPaths};
 use client::{Client, Tls};
 use connect::grpc::Channel;
-use ledger::{Account, AccountId, Amount, Code, LedgerId, Transfer, TransferId};
+use ledger::{Account, AccountId, Code, LedgerId, Transfer};
 use local_cluster::{HostMode, LocalCluster};
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
+use tooling::process::capture;
 use topology::{HostName, Role, Secrets, host_port};
 use wire::convert::transfer_to_wire;
 use wire::v1::CreateTransfersRequest;
@@ -63,7 +64,8 @@ pub struct Options {
 /// # Errors
 /// A request was cut off, a leader changed, or the cluster served too little.
 pub fn run(options: &Options) -> Result<()> {
-    remove_cluster(&options.dir, &options.binary)?;
+    let commands = tooling::cluster::Cluster::new(&options.binary, &options.dir);
+    remove_cluster(&commands)?;
     let result = start_cluster(options).and_then(|local| {
         if options.busy_threads.is_none() {
             // Real clients have their own machines. Starved ones would send their bodies after the deadline.
@@ -72,8 +74,8 @@ pub fn run(options: &Options) -> Result<()> {
         tokio::runtime::Runtime::new()?.block_on(scenario(&local, options))
     });
     let stopped = match result.is_ok() {
-        true => remove_cluster(&options.dir, &options.binary),
-        false => stop_cluster(&options.binary, &options.dir),
+        true => remove_cluster(&commands),
+        false => commands.down(),
     };
     result.and(stopped)
 }
@@ -90,7 +92,7 @@ fn start_cluster(options: &Options) -> Result<LocalCluster> {
         toml::to_string_pretty(local.topology())?,
     )?;
     let mut command = Command::new(&options.binary);
-    run_command(
+    capture(
         command
             .args(["cluster", "up", "--detach", "--dir"])
             .arg(&options.dir),
@@ -298,13 +300,9 @@ impl Load {
 async fn create_transfers(channel: Channel, ids: std::ops::Range<u64>) -> Outcome {
     let transfer = |id: u64| {
         transfer_to_wire(&Transfer {
-            id: TransferId(id.into()),
             debit_account_id: PAYER,
             credit_account_id: PAYEE,
-            amount: Amount(1),
-            ledger: LedgerId(1),
-            code: Code(1),
-            ..Transfer::default()
+            ..fixtures::transfer(id.into(), 1)
         })
     };
     let request = CreateTransfersRequest {

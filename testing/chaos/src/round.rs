@@ -4,6 +4,7 @@
 use crate::detection::DetectionTimer;
 use crate::faults::{Expectation, Fault, HostRoles};
 use crate::gaps::{Gap, RequestKind, ResponseMark, longest_gap};
+use crate::history::describe_violations;
 use crate::history::{
     CallOutcome, Checkpoint, ClientTime, NamedState, POSITION_QUERY, ProjectedState, Violation, check,
     check_clock, check_projected, check_reads, check_states, check_timeouts, export_query,
@@ -52,8 +53,8 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(240);
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the SQL projection may take to catch up with the writer.
 const PROJECTION_TIMEOUT: Duration = Duration::from_secs(60);
-/// The maximum number of violations per round that are reported in full.
-const REPORTED_VIOLATIONS_MAX: usize = 8;
+/// The most unexpected errors of a round that are reported.
+const REPORTED_ERRORS_MAX: usize = 8;
 
 /// The parameters of a round.
 #[derive(Clone, Copy, Debug)]
@@ -195,7 +196,7 @@ pub async fn run(
             let _ = write_history(&folder.join("record.jsonl"), &history);
         })?;
     let clock_violations = check_clock(&history.calls, recorder.wall_clock_start());
-    problems.extend(describe_violations(&clock_violations, &history));
+    problems.extend(describe_violations(&clock_violations, &history.calls));
     if unresolved > 0 {
         problems.push(format!("{unresolved} requests have no outcome after healing"));
     }
@@ -424,8 +425,8 @@ async fn check_round(
     let unknown_outcome_ids: HashSet<_> = unanswered.map(|call| call.transfer.id).collect();
     let checkpoint = Checkpoint::new(round, &observed, unknown_outcome_ids);
     let mut problems = history.unexpected_errors.clone();
-    problems.truncate(REPORTED_VIOLATIONS_MAX);
-    problems.extend(describe_violations(&violations, history));
+    problems.truncate(REPORTED_ERRORS_MAX);
+    problems.extend(describe_violations(&violations, &history.calls));
     Ok((problems, RoundCheckpoint { id_space, checkpoint }))
 }
 
@@ -466,7 +467,7 @@ async fn converged_states(
 /// Reads all views concurrently, because each read is slow and uses one core. Also returns the ledger time
 /// before the reads.
 async fn read_all_states(cluster: &TestCluster, id_space: IdSpace) -> Result<(TimestampNs, Vec<NamedState>)> {
-    let writer = StateReader::new(&cluster.addresses()[0], View::Linearizable)?;
+    let writer = StateReader::connect(&cluster.addresses()[0], View::Linearizable).await?;
     let ledger_time = writer.ledger_time(id_space).await?;
     let mut views = vec![(
         "the writer".to_owned(),
@@ -477,7 +478,7 @@ async fn read_all_states(cluster: &TestCluster, id_space: IdSpace) -> Result<(Ti
     views.extend(nodes.map(|(name, address)| (name, address, View::Local)));
     let mut reads = JoinSet::new();
     for (index, (name, address, view)) in views.into_iter().enumerate() {
-        let reader = StateReader::new(&address, view)?;
+        let reader = StateReader::connect(&address, view).await?;
         reads.spawn(async move { (index, reader.read_named_state(&name, id_space).await) });
     }
     let mut states = reads.join_all().await;
@@ -516,7 +517,7 @@ async fn compare_projection(
     if let Some(violation) = projected.check_height(height) {
         return Ok(vec![violation]);
     }
-    let writer = StateReader::new(&cluster.addresses()[0], View::Linearizable)?;
+    let writer = StateReader::connect(&cluster.addresses()[0], View::Linearizable).await?;
     let writer_state = writer.observe(id_space).await?;
     let output = block_in_place(|| cluster.query_projection(&export_query(id_space.ledger())))?;
     let (_, output) = output.context("the cluster no longer has a projection")?;
@@ -529,36 +530,12 @@ async fn compare_projection(
     ))
 }
 
-/// Formats violations, each with the calls for its transfer id.
-pub(crate) fn describe_violations(violations: &[Violation], history: &History) -> Vec<String> {
-    let mut descriptions: Vec<String> = Vec::new();
-    for violation in violations.iter().take(REPORTED_VIOLATIONS_MAX) {
-        let mut text = format!("{violation:?}");
-        if let Some(id) = violation.transfer() {
-            for call in history.calls.iter().filter(|call| call.transfer.id == id) {
-                text += &format!(
-                    "\n      {} to {} ns: {:?}",
-                    call.started.0, call.ended.0, call.outcome
-                );
-            }
-        }
-        descriptions.push(text);
-    }
-    if violations.len() > REPORTED_VIOLATIONS_MAX {
-        descriptions.push(format!(
-            "and {} more violations",
-            violations.len() - REPORTED_VIOLATIONS_MAX
-        ));
-    }
-    descriptions
-}
-
 /// Checks that an earlier round's history is unchanged, and that its overdue pending transfers have expired.
 ///
 /// # Errors
 /// If the writer does not respond.
 pub async fn verify_checkpoint(cluster: &TestCluster, round: &RoundCheckpoint) -> Result<Option<Violation>> {
-    let reader = StateReader::new(&cluster.addresses()[0], View::Linearizable)?;
+    let reader = StateReader::connect(&cluster.addresses()[0], View::Linearizable).await?;
     // Transfers that became due only recently may not have expired yet.
     let ledger_time = reader.ledger_time(round.id_space).await?.0 - CONVERGENCE_TIMEOUT.as_nanos() as u64;
     let observed = reader.observe(round.id_space).await?;

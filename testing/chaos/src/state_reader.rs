@@ -1,19 +1,16 @@
-//! Reads the state of one id space from a node's gRPC API, at a chosen consistency level.
+//! Reads what a ledger holds, for the history checker.
 
 use crate::history::{NamedState, ObservedRow, ObservedState};
 use crate::load::IdSpace;
 use anyhow::{Context, Result, ensure};
-use ledger::{Account, Balances, RowKind, TimestampNs};
+use client::tls::{Credentials, TlsPaths};
+use client::{Client, Freshness, Options, Query, Secret, Sides, Tls};
+use ledger::{Account, AccountId, RowKind, TimestampNs};
+use std::path::Path;
 use std::time::{Duration, Instant};
-use tonic::Request;
-use tonic::transport::{Channel, Endpoint};
-use wire::RESPONSE_BYTES_MAX;
-use wire::convert::{account_from_wire, balances_from_wire, transfer_from_wire};
-use wire::v1;
-use wire::v1::ledger_client::LedgerClient;
 
 /// Rows in one page. A debug build on a busy machine can miss heartbeats while it encodes a full page.
-const PAGE_SIZE: u32 = 1_000;
+const PAGE_SIZE: usize = 1_000;
 /// How long a read of the whole state is retried. The writer may change once more after a fault has healed.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -29,22 +26,59 @@ pub enum View {
 }
 
 /// Reads a node's ledger state.
-pub struct StateReader {
-    grpc: LedgerClient<Channel>,
-    view: View,
+pub struct StateReader(pub Client);
+
+/// Connects to a `host:port` or a URL. With a CA file, the client uses TLS.
+pub(crate) async fn connect(address: &str, ca_file: Option<&Path>, key: Option<Secret>) -> Result<Client> {
+    let paths = TlsPaths {
+        authorities: ca_file.map(Path::to_owned),
+        ..TlsPaths::default()
+    };
+    let (scheme, tls) = match ca_file {
+        Some(_) => ("https://", Tls::On(Credentials::read(paths)?)),
+        None => ("http://", Tls::Off),
+    };
+    let url = if address.contains("://") {
+        address.to_owned()
+    } else {
+        format!("{scheme}{address}")
+    };
+    let client = Client::connect_with(
+        &url,
+        Options {
+            tls,
+            key,
+            ..Options::default()
+        },
+    )
+    .await;
+    client.with_context(|| format!("cannot connect to {address}"))
+}
+
+/// The query for the transfers of one account.
+pub(crate) fn transfers_of(account: AccountId) -> Query {
+    let of = Some(Sides {
+        account,
+        debits: true,
+        credits: true,
+    });
+    Query {
+        of,
+        ..Query::default()
+    }
 }
 
 impl StateReader {
-    /// `address` is the `host:port` of a node or load balancer. The reader connects lazily.
+    /// `address` is the `host:port` of a node or load balancer.
     ///
     /// # Errors
-    /// If the address is invalid.
-    pub fn new(address: &str, view: View) -> Result<Self> {
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))?
-            .connect_timeout(Duration::from_secs(2))
-            .timeout(REQUEST_TIMEOUT);
-        let grpc = LedgerClient::new(endpoint.connect_lazy()).max_decoding_message_size(RESPONSE_BYTES_MAX);
-        Ok(Self { grpc, view })
+    /// If it cannot be reached.
+    pub async fn connect(address: &str, view: View) -> Result<Self> {
+        let client = connect(address, None, None).await?.with_timeout(REQUEST_TIMEOUT);
+        Ok(Self(match view {
+            View::Linearizable => client,
+            View::Local => client.with_freshness(Freshness::Any),
+        }))
     }
 
     /// Reads the rows, accounts and totals of an id space, and labels them with `name`.
@@ -53,9 +87,19 @@ impl StateReader {
     /// If the node does not respond or an account is missing.
     pub async fn read_named_state(&self, name: &str, id_space: IdSpace) -> Result<NamedState> {
         let started = Instant::now();
+        let read = async || {
+            anyhow::Ok(NamedState {
+                name: name.to_owned(),
+                observed: self.observe(id_space).await?,
+                totals: Some(self.0.trial_balance(id_space.ledger()).await?.totals),
+            })
+        };
         loop {
-            match self.read_once(name, id_space).await {
-                Err(error) if error.is::<tonic::Status>() && started.elapsed() < RETRY_TIMEOUT => {
+            match read()
+                .await
+                .with_context(|| format!("reading the state of {name}"))
+            {
+                Err(error) if error.is::<client::Error>() && started.elapsed() < RETRY_TIMEOUT => {
                     eprintln!("retrying: {error:#}");
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
@@ -64,74 +108,92 @@ impl StateReader {
         }
     }
 
-    async fn read_once(&self, name: &str, id_space: IdSpace) -> Result<NamedState> {
-        let observed = self.observe(id_space).await;
-        let totals = self.totals(id_space).await;
-        Ok(NamedState {
-            name: name.to_owned(),
-            observed: observed.with_context(|| format!("reading the state of {name}"))?,
-            totals: Some(totals.with_context(|| format!("reading the totals of {name}"))?),
-        })
-    }
-
-    /// Reads a consistent snapshot of all rows and accounts. Retries if transfers expire while the rows are
-    /// listed.
+    /// Reads all rows and accounts of an id space.
     ///
     /// # Errors
     /// If the node does not respond or an account is missing.
     pub async fn observe(&self, id_space: IdSpace) -> Result<ObservedState> {
-        let mut previous_accounts = self.accounts(id_space).await?;
+        let ledger = id_space.ledger();
+        self.observe_query(
+            Query {
+                ledger,
+                ..Query::default()
+            },
+            id_space,
+        )
+        .await
+    }
+
+    /// Like [`Self::observe`], with the rows of any query.
+    pub(crate) async fn observe_query(&self, query: Query, id_space: IdSpace) -> Result<ObservedState> {
+        let ids: Vec<AccountId> = id_space.accounts().iter().map(|it| it.id).collect();
+        let observed = self.read(vec![query], &ids).await?;
+        let missing = ids.len() - observed.accounts.len();
+        ensure!(missing == 0, "{missing} of {} accounts are missing", ids.len());
+        Ok(observed)
+    }
+
+    /// Reads a consistent snapshot of the rows that the queries find, and of those of the accounts that exist. Holds may expire
+    /// meanwhile, so this repeats until no new row appears after the accounts were read.
+    pub(crate) async fn read(&self, mut queries: Vec<Query>, ids: &[AccountId]) -> Result<ObservedState> {
+        let (mut rows, mut accounts) = (Vec::new(), None);
         loop {
-            let rows = self.rows(id_space).await?;
-            let accounts = self.accounts(id_space).await?;
-            if accounts == previous_accounts {
+            let known_rows = rows.len();
+            for query in &mut queries {
+                self.read_new_rows(query, &mut rows).await?;
+            }
+            if let Some(accounts) = accounts.filter(|_| rows.len() == known_rows) {
+                // The order within one query is the ledger's own, which the checker verifies.
+                if queries.len() > 1 {
+                    rows.sort_by_key(|row| row.transfer.timestamp);
+                }
                 return Ok(ObservedState { rows, accounts });
             }
-            previous_accounts = accounts;
+            accounts = Some(self.accounts(ids).await?);
         }
     }
 
-    async fn accounts(&self, id_space: IdSpace) -> Result<Vec<Account>> {
-        let expected = id_space.accounts();
-        let ids = expected.iter().map(|account| account.id.0.into()).collect();
-        let page = self
-            .grpc
-            .clone()
-            .lookup_accounts(self.request(v1::LookupRequest { ids }))
-            .await?;
-        let found = page.into_inner().accounts;
-        let missing = expected.len() - found.len();
-        ensure!(
-            missing == 0,
-            "{missing} of {} accounts are missing",
-            expected.len()
-        );
-        let accounts: Result<Vec<Account>, _> = found.iter().map(account_from_wire).collect();
-        Ok(accounts?)
+    async fn accounts(&self, ids: &[AccountId]) -> Result<Vec<Account>> {
+        let mut accounts = Vec::new();
+        for ids in ids.chunks(PAGE_SIZE) {
+            accounts.extend(
+                self.0
+                    .lookup_accounts(ids)
+                    .await?
+                    .into_iter()
+                    .map(|it| it.account),
+            );
+        }
+        Ok(accounts)
     }
 
-    async fn rows(&self, id_space: IdSpace) -> Result<Vec<ObservedRow>> {
-        let mut query = v1::QueryRequest {
-            ledger: id_space.ledger().0,
-            limit: PAGE_SIZE,
-            order: v1::Order::OldestFirst.into(),
-            ..v1::QueryRequest::default()
+    /// Appends the query's rows, and advances the query past them.
+    async fn read_new_rows(&self, query: &mut Query, rows: &mut Vec<ObservedRow>) -> Result<()> {
+        let mut pages = Query {
+            limit: PAGE_SIZE as u32,
+            oldest_first: true,
+            ..query.clone()
         };
-        let mut rows = Vec::new();
         loop {
-            let page = self
-                .grpc
-                .clone()
-                .query_transfers(self.request(query.clone()))
-                .await?;
-            let page = page.into_inner();
-            for stored in &page.transfers {
-                rows.push(row_from_wire(stored)?);
+            let page = self.0.query_transfers(&pages).await?;
+            for record in page.items {
+                query.timestamp_min = TimestampNs(record.transfer.timestamp.0 + 1);
+                rows.push(ObservedRow {
+                    kind: if record.expired {
+                        RowKind::Expired
+                    } else {
+                        RowKind::Applied
+                    },
+                    transfer: record.transfer,
+                    debit_balances: record.debit_balances,
+                    credit_balances: record.credit_balances,
+                    metadata: record.metadata_json,
+                });
             }
-            if page.next_page.is_empty() {
-                return Ok(rows);
+            pages.page = page.next_page;
+            if pages.page.is_none() {
+                return Ok(());
             }
-            query.page = page.next_page;
         }
     }
 
@@ -140,46 +202,6 @@ impl StateReader {
     /// # Errors
     /// If the node does not respond.
     pub async fn ledger_time(&self, id_space: IdSpace) -> Result<TimestampNs> {
-        Ok(TimestampNs(self.trial_balance(id_space).await?.timestamp))
+        Ok(self.0.trial_balance(id_space.ledger()).await?.timestamp)
     }
-
-    /// The ledger totals that the node reports.
-    async fn totals(&self, id_space: IdSpace) -> Result<Balances> {
-        Ok(balances_from_wire(
-            self.trial_balance(id_space).await?.totals.as_ref(),
-        ))
-    }
-
-    async fn trial_balance(&self, id_space: IdSpace) -> Result<v1::TrialBalanceReply> {
-        let request = v1::TrialBalanceRequest {
-            ledger: id_space.ledger().0,
-        };
-        let response = self.grpc.clone().trial_balance(self.request(request)).await?;
-        Ok(response.into_inner())
-    }
-
-    fn request<M>(&self, message: M) -> Request<M> {
-        let mut request = Request::new(message);
-        if self.view == View::Local {
-            let any = "any".parse().expect("`any` is a valid header value");
-            request.metadata_mut().insert(wire::CONSISTENCY, any);
-        }
-        request
-    }
-}
-
-fn row_from_wire(stored: &v1::StoredTransfer) -> Result<ObservedRow> {
-    let transfer = stored.transfer.as_ref().context("a row without a transfer")?;
-    let metadata = &transfer.metadata_json;
-    Ok(ObservedRow {
-        kind: if stored.expired {
-            RowKind::Expired
-        } else {
-            RowKind::Applied
-        },
-        transfer: transfer_from_wire(transfer)?,
-        debit_balances: balances_from_wire(stored.debit_balances.as_ref()),
-        credit_balances: balances_from_wire(stored.credit_balances.as_ref()),
-        metadata: (!metadata.is_empty()).then(|| metadata.clone()),
-    })
 }

@@ -3,16 +3,16 @@
 //! the services run.
 
 use crate::gaps::{RequestKind, ResponseMark, longest_gap};
-use crate::history::{Call, CallOutcome, ClientTime};
+use crate::history::{ClientTime, check, ensure_none};
+use crate::load::{Recorder, submit};
+use crate::state_reader::{StateReader, transfers_of};
 use anyhow::{Result, ensure};
-use client::tls::{Credentials, TlsPaths};
-use client::{Client, Freshness, Options, Secret, Tls};
+use client::{Client, Freshness, Secret};
 use ledger::{Account, AccountId, Amount, Code, LedgerId, Transfer, TransferId};
 use serde_json::{Value, json};
 use std::io::BufRead;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The think time between a response and the same client's next request.
@@ -42,60 +42,29 @@ pub struct SteadyArgs {
     /// Book this many thousands of transfers first, as fast as possible.
     #[arg(long, default_value_t = 0, conflicts_with = "read")]
     pub backlog_thousands: u32,
-    /// Check every response against the stored transfers at the end. The ledger must hold no earlier run.
-    #[arg(long, conflicts_with_all = ["read", "backlog_thousands"])]
-    pub check_history: bool,
 }
 
-/// The responses and failures of all clients.
-struct Recorder {
-    started: Instant,
-    marks: Mutex<Vec<ResponseMark>>,
-    calls: Mutex<Vec<Call>>,
-    /// The errors of calls on which the client library gave up. These calls were retried until they
+/// The responses of all clients.
+#[derive(Default)]
+struct Shared {
+    recorder: Recorder,
+    /// The errors of calls on which the client library gave up, since the last report. These calls were retried until they
     /// succeeded.
     errors: Mutex<Vec<String>>,
-    stop: AtomicBool,
 }
 
-impl Recorder {
-    fn now(&self) -> ClientTime {
-        ClientTime(self.started.elapsed().as_nanos() as u64)
-    }
-
-    fn record_response(&self, kind: RequestKind, client: u16) {
-        let at = self.now();
-        let mut marks = self.marks.lock().expect("clients do not panic");
-        marks.push(ResponseMark {
-            kind,
-            client,
-            received_at: at,
-        });
-    }
-
-    fn record_failure(&self, error: &client::Error) {
-        let mut errors = self.errors.lock().expect("clients do not panic");
-        errors.push(error.to_string());
+impl Shared {
+    fn errors(&self) -> MutexGuard<'_, Vec<String>> {
+        self.errors.lock().expect("clients do not panic")
     }
 
     /// Statistics for the interval from `from` to `to`, as JSON.
-    fn stats_between(
-        &self,
-        kind: RequestKind,
-        from: ClientTime,
-        to: ClientTime,
-        earlier_errors: usize,
-    ) -> Value {
-        let marks = self.marks.lock().expect("clients do not panic");
-        let errors = self.errors.lock().expect("clients do not panic");
-        let gap = longest_gap(&marks, kind, from, to);
-        let answered = marks
-            .iter()
-            .filter(|mark| mark.received_at > from && mark.received_at <= to)
-            .count();
+    fn take_stats(&self, kind: RequestKind, from: ClientTime, to: ClientTime) -> Value {
+        let marks = &self.recorder.lock().marks;
+        let gap = longest_gap(marks, kind, from, to);
         json!({
-            "answered": answered,
-            "failed": errors[earlier_errors..],
+            "answered": marks.iter().filter(|mark| mark.received_at > from && mark.received_at <= to).count(),
+            "failed": std::mem::take(&mut *self.errors()),
             "pause_ms": gap.service_wide.as_millis() as u64,
             "longest_of_a_client_ms": gap.worst_client.as_millis() as u64,
         })
@@ -113,7 +82,8 @@ pub async fn run(args: &SteadyArgs, input: impl BufRead, mut report: impl FnMut(
     let run_id = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let account = move |number: u128| AccountId(u128::from(run_id) << 64 | number);
     let ledger = LedgerId(978);
-    let accounts = [1, 2].map(|number| Account {
+    // The backlog has the second pair to itself, because it is too long for the history checker.
+    let accounts = [1, 2, 3, 4].map(|number| Account {
         id: account(number),
         ledger,
         code: Code(1),
@@ -130,10 +100,10 @@ pub async fn run(args: &SteadyArgs, input: impl BufRead, mut report: impl FnMut(
         );
         tokio::time::sleep(THINK_TIME).await;
     }
-    let transfer = move |client: u16, count: u64| Transfer {
+    let transfer = move |client: u16, payer: u128, count: u64| Transfer {
         id: TransferId(u128::from(run_id) << 64 | u128::from(client) << 48 | u128::from(count)),
-        debit_account_id: account(1),
-        credit_account_id: account(2),
+        debit_account_id: account(payer),
+        credit_account_id: account(payer + 1),
         amount: Amount(1),
         ledger,
         code: Code(1),
@@ -142,119 +112,98 @@ pub async fn run(args: &SteadyArgs, input: impl BufRead, mut report: impl FnMut(
     let backlog = u64::from(args.backlog_thousands) * 1000;
     let patient_client = client.with_timeout(STARTUP_TIMEOUT);
     for first in (0..backlog).step_by(1000) {
-        let transfers = (first..first + 1000).map(|count| transfer(u16::MAX, count));
+        let transfers = (first..first + 1000).map(|count| transfer(u16::MAX, 3, count));
         patient_client.submit_transfers(transfers.collect()).await?;
     }
-    let recorder = Arc::new(Recorder {
-        started: Instant::now(),
-        marks: Mutex::default(),
-        calls: Mutex::default(),
-        errors: Mutex::default(),
-        stop: AtomicBool::new(false),
-    });
+    let shared = Arc::new(Shared::default());
+    let recorder = &shared.recorder;
     let mut clients = Vec::new();
     for number in 0..args.clients {
-        let (client, recorder) = (connect(args).await?, recorder.clone());
+        let (client, shared) = (connect(args).await?, shared.clone());
         if args.read {
-            clients.push(tokio::spawn(read_account_repeatedly(client, recorder, number)));
+            clients.push(tokio::spawn(read_account_repeatedly(client, shared, number)));
             continue;
         }
-        let transfer = move |count| transfer(number, count);
-        clients.push(tokio::spawn(write_transfers(client, recorder, number, transfer)));
+        let transfer = move |count| transfer(number, 1, count);
+        clients.push(tokio::spawn(write_transfers(client, shared, number, transfer)));
     }
     let kind = match args.read {
         true => RequestKind::Any,
         false => RequestKind::Write,
     };
-    let (mut from, mut earlier_errors) = (ClientTime(0), 0);
+    let mut from = ClientTime(0);
     for line in input.lines() {
         line?;
         let now = recorder.now();
-        report(&recorder.stats_between(kind, from, now, earlier_errors));
-        (from, earlier_errors) = (now, recorder.errors.lock().expect("clients do not panic").len());
+        report(&shared.take_stats(kind, from, now));
+        from = now;
     }
-    recorder.stop.store(true, Ordering::Relaxed);
+    recorder.stop();
     for client in clients {
         client.await?;
     }
-    let response_count = recorder.marks.lock().expect("clients do not panic").len();
+    let response_count = recorder.lock().marks.len();
     if args.read {
         report(&json!({ "read": response_count }));
         return Ok(());
     }
-    let balance = patient_client.balance(account(2), None).await?;
-    let response_count = response_count as u64 + backlog;
-    let posted = balance.credits_posted.0;
+    let posted = patient_client.balance(account(4), None).await?.credits_posted.0;
     ensure!(
-        posted == u128::from(response_count),
-        "{response_count} transfers were acknowledged, but the ledger has {posted}"
+        posted == u128::from(backlog),
+        "the backlog had {backlog} transfers, but the ledger has {posted}"
     );
-    if args.check_history {
-        let calls = recorder.calls.lock().expect("clients do not panic").clone();
-        crate::steady_history::verify(&patient_client, ledger, &[account(1), account(2)], &calls).await?;
-    }
-    report(&json!({ "booked": response_count }));
+    let (reader, calls) = (StateReader(patient_client), recorder.calls_from(0));
+    let observed = reader
+        .read(vec![transfers_of(account(1))], &[account(1), account(2)])
+        .await?;
+    ensure_none(&check(&calls, &observed), &calls)?;
+    let booked = observed.rows.len();
+    ensure!(
+        booked == response_count,
+        "{response_count} transfers were answered, but the ledger has {booked}"
+    );
+    report(&json!({ "booked": booked as u64 + backlog }));
     Ok(())
 }
 
 async fn connect(args: &SteadyArgs) -> Result<Client> {
-    let tls = match &args.authorities {
-        Some(ca_file) => Tls::On(Credentials::read(TlsPaths {
-            authorities: Some(ca_file.clone()),
-            ..TlsPaths::default()
-        })?),
-        None => Tls::Off,
-    };
     let key = args.key_file.as_deref().map(Secret::from_file).transpose()?;
-    let options = Options {
-        tls,
-        key,
-        ..Options::default()
-    };
-    Ok(Client::connect_with(&args.address, options).await?)
+    crate::state_reader::connect(&args.address, args.authorities.as_deref(), key).await
 }
 
 async fn write_transfers(
     client: Client,
-    recorder: Arc<Recorder>,
+    shared: Arc<Shared>,
     number: u16,
     transfer: impl Fn(u64) -> Transfer,
 ) {
     let mut count = 0;
-    while !recorder.stop.load(Ordering::Relaxed) {
+    while !shared.recorder.is_stopped() {
         // Retry the same transfer until it gets a response, so that every applied transfer is counted.
-        let started = recorder.now();
-        let result = client.transfer(transfer(count)).await;
-        let call = Call {
-            transfer: transfer(count),
-            started,
-            ended: recorder.now(),
-            outcome: match &result {
-                Ok(reply) => CallOutcome::Reply(*reply),
-                Err(client::Error::NotDone(_)) => CallOutcome::NotDone,
-                Err(_) => CallOutcome::Unknown,
-            },
-            may_have_retried: true,
-            chain: None,
-        };
-        recorder.calls.lock().expect("clients do not panic").push(call);
-        match result {
-            Ok(_) => {
-                recorder.record_response(RequestKind::Write, number);
-                count += 1;
-            }
-            Err(error) => recorder.record_failure(&error),
+        match submit(&client, &shared.recorder, number, &vec![transfer(count)].into())
+            .await
+            .1
+        {
+            None => count += 1,
+            Some(error) => shared.errors().push(error.to_string()),
         }
         tokio::time::sleep(THINK_TIME).await;
     }
 }
 
-async fn read_account_repeatedly(client: Client, recorder: Arc<Recorder>, number: u16) {
-    let client = client.with_freshness(Freshness::Any);
-    while !recorder.stop.load(Ordering::Relaxed) {
-        match client.lookup_accounts(&[AccountId(1)]).await {
-            Ok(_) => recorder.record_response(RequestKind::Any, number),
-            Err(error) => recorder.record_failure(&error),
+async fn read_account_repeatedly(reader: Client, shared: Arc<Shared>, client: u16) {
+    let reader = reader.with_freshness(Freshness::Any);
+    while !shared.recorder.is_stopped() {
+        match reader.lookup_accounts(&[AccountId(1)]).await {
+            Ok(_) => {
+                let (kind, received_at) = (RequestKind::Any, shared.recorder.now());
+                shared.recorder.lock().marks.push(ResponseMark {
+                    kind,
+                    client,
+                    received_at,
+                });
+            }
+            Err(error) => shared.errors().push(error.to_string()),
         }
         tokio::time::sleep(READER_THINK_TIME).await;
     }

@@ -7,10 +7,12 @@ use etcd::proto::TxnRequest;
 use local_cluster::{ControlAction, ControlRequest, HostMode, LocalCluster, Status, Target};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use topology::{ProcessKind, Role, Secrets, host_port};
+use tooling::cluster::Cluster;
+use tooling::process::capture;
+use topology::{ProcessKind, Role, Secrets, Topology, host_port};
 
 /// How long a new cluster may take to become healthy.
 const START_TIMEOUT_S: u64 = 180;
@@ -33,7 +35,7 @@ pub struct ClusterSpec {
 
 /// A running cluster.
 pub struct TestCluster {
-    program: PathBuf,
+    pub(crate) commands: Cluster,
     nemesis: Nemesis,
 }
 
@@ -44,32 +46,76 @@ impl TestCluster {
     /// # Errors
     /// Fails if the cluster does not become healthy or the user `postgres` cannot access the directory.
     pub fn up(directory: &Path, program: &Path, reuse_running: bool, spec: ClusterSpec) -> Result<Self> {
-        if let Some(cluster) = Self::attach_if_healthy(directory, program).filter(|_| reuse_running) {
+        if reuse_running && let Some(cluster) = Self::attach_if_healthy(directory, program) {
             return Ok(cluster);
         }
-        remove_cluster(directory, program)?;
-        write_topology(directory, program, spec)?;
-        let mut command = Command::new(program);
-        command.args(["cluster", "up", "--hosts", "netns", "--detach"]);
-        command.args(["--within-seconds", &START_TIMEOUT_S.to_string(), "--dir"]);
-        if let Err(error) = run_command(command.arg(directory)) {
-            // The startup continues in the background, and would take the CPU from later tests.
-            let _ = stop_cluster(program, directory);
-            return Err(error.context("the cluster did not start"));
-        }
+        let prepare = || Ok(local_cluster::prepare(directory, Some(HostMode::Netns), program)?);
+        let mut cluster = Self::create(directory, program, prepare, |topology| {
+            if let Some(clock_wrapper) =
+                clocks::write_wrapper(&directory.canonicalize()?, &topology.programs.shanraq)?
+            {
+                topology.programs.shanraq = clock_wrapper;
+            }
+            topology.sentinel = spec.sentinel;
+            for host in topology.hosts.iter_mut().take(spec.monitors) {
+                if !host.has(Role::Monitor) {
+                    host.roles.push(Role::Monitor);
+                }
+            }
+            if spec.small_disks {
+                disks::mount(&directory.canonicalize()?, topology)?;
+            }
+            Ok(())
+        })?;
+        cluster.start(&format!("--hosts netns --within-seconds {START_TIMEOUT_S}"))?;
+        Ok(cluster)
+    }
+
+    /// Replaces whatever an earlier campaign left in `directory` with the topology of `prepare`, as `adjust` changes it.
+    pub(crate) fn create(
+        directory: &Path,
+        program: &Path,
+        prepare: impl FnOnce() -> Result<LocalCluster>,
+        adjust: impl FnOnce(&mut Topology) -> Result<()>,
+    ) -> Result<Self> {
+        remove_cluster(&Cluster::new(program, directory))?;
+        let mut topology = prepare()?.topology().clone();
+        adjust(&mut topology)?;
+        // If the secrets already exist, the ledger starts with authentication disabled, so clients need no keys.
+        Secrets::open(&directory.join("secrets"))?;
+        std::fs::write(directory.join("cluster.toml"), toml::to_string_pretty(&topology)?)?;
+        Self::attach(directory, program)
+    }
+
+    pub(crate) fn attach(directory: &Path, program: &Path) -> Result<Self> {
         let local = LocalCluster::open(directory)?;
         Ok(Self {
-            program: program.to_owned(),
+            commands: Cluster::new(program, local.directory()),
             nemesis: Nemesis::new(local),
         })
     }
 
+    /// Starts or grows the cluster with these options of `cluster up`.
+    pub(crate) fn start(&mut self, options: &str) -> Result<()> {
+        self.commands.up(options)?;
+        *self = Self::attach(&self.commands.directory, &self.commands.program)?;
+        Ok(())
+    }
+
+    pub(crate) fn local(&self) -> &LocalCluster {
+        self.nemesis.local()
+    }
+
+    /// Stops the cluster. The files of a failed campaign are kept.
+    pub(crate) fn finish(&self, has_passed: bool) -> Result<()> {
+        match has_passed {
+            true => remove_cluster(&self.commands),
+            false => self.commands.down(),
+        }
+    }
+
     fn attach_if_healthy(directory: &Path, program: &Path) -> Option<Self> {
-        let local = LocalCluster::open(directory).ok()?;
-        let cluster = Self {
-            program: program.to_owned(),
-            nemesis: Nemesis::new(local),
-        };
+        let cluster = Self::attach(directory, program).ok()?;
         let is_supervisor_down = |problem: &String| problem.contains("no supervisor is running");
         let is_supervised = |status: Status| !status.problems.iter().any(is_supervisor_down);
         let healthy = cluster.nemesis.status().is_ok_and(is_supervised)
@@ -83,9 +129,8 @@ impl TestCluster {
     /// # Errors
     /// Fails if a process does not stop.
     pub fn down(&self) -> Result<()> {
-        let directory = self.nemesis.local().directory();
-        stop_cluster(&self.program, directory)?;
-        disks::unmount(directory)
+        self.commands.down()?;
+        disks::unmount(self.local().directory())
     }
 
     /// The cluster's fault injector.
@@ -95,7 +140,7 @@ impl TestCluster {
 
     /// The addresses for clients: every load balancer, and their virtual IP.
     pub fn addresses(&self) -> Vec<String> {
-        let topology = self.nemesis.local().topology();
+        let topology = self.local().topology();
         let port = topology.ports.balancer_api;
         let balancers = topology
             .hosts_with(Role::Balancer)
@@ -111,7 +156,7 @@ impl TestCluster {
     /// # Errors
     /// Fails if there is no writer or no primary, or the query fails.
     pub fn query_projection(&self, query: &str) -> Result<Option<(u64, String)>> {
-        let local = self.nemesis.local();
+        let local = self.local();
         if !local.topology().projection {
             return Ok(None);
         }
@@ -130,7 +175,7 @@ impl TestCluster {
 
     /// Each node's name and direct address.
     pub fn nodes(&self) -> Vec<(String, String)> {
-        let topology = self.nemesis.local().topology();
+        let topology = self.local().topology();
         let port = topology.ports.node;
         let nodes = topology.hosts_with(Role::Node);
         nodes
@@ -169,7 +214,7 @@ impl TestCluster {
     /// # Errors
     /// Fails if the etcd request fails.
     pub async fn end_sentinel_cooldown(&self) -> Result<()> {
-        let topology = self.nemesis.local().topology();
+        let topology = self.local().topology();
         let port = topology.ports.etcd_client;
         let members = topology.hosts_with(Role::Etcd);
         let members: Vec<_> = members
@@ -199,7 +244,7 @@ impl TestCluster {
     }
 
     fn copy_and_verify(&self, copy: &Path) -> Result<String> {
-        let local = self.nemesis.local();
+        let local = self.local();
         let topology = local.topology();
         let primary = self
             .nemesis
@@ -220,23 +265,22 @@ impl TestCluster {
             &local_cluster::namespace(local.directory(), &primary),
         ]);
         command
-            .arg(&self.program)
+            .arg(&self.commands.program)
             .args(["migrate", "--from", &source_url]);
         command
             .arg("--from-password-file")
             .arg(config.join("writer.password"));
         command.arg("--key-file").arg(config.join("ledger-keys"));
         command.args(["--durability", "standbys", "--standbys", &names.join(",")]);
-        run_command(command.arg("--to").arg(copy)).context("copying the journal")?;
-        let mut command = Command::new(&self.program);
-        let output =
-            run_command(command.args(["verify", "--dir"]).arg(copy)).context("verifying the copy")?;
+        capture(command.arg("--to").arg(copy)).context("copying the journal")?;
+        let mut command = Command::new(&self.commands.program);
+        let output = capture(command.args(["verify", "--dir"]).arg(copy)).context("verifying the copy")?;
         std::fs::remove_dir_all(copy)?;
-        Ok(output)
+        Ok(output.trim().to_owned())
     }
 
     fn control_nodes(&self, action: ControlAction) -> Result<()> {
-        let local = self.nemesis.local();
+        let local = self.local();
         for host in local.topology().hosts_with(Role::Node) {
             let target = Target {
                 host: host.name.clone(),
@@ -263,7 +307,7 @@ impl TestCluster {
     /// # Errors
     /// Fails on an I/O error.
     pub fn save_logs(&self, destination: &Path) -> Result<()> {
-        for host in &self.nemesis.local().topology().hosts {
+        for host in &self.local().topology().hosts {
             let target = destination.join(host.name.to_string());
             std::fs::create_dir_all(&target)?;
             copy_files(&host.directories.log, &target)?;
@@ -280,7 +324,7 @@ impl TestCluster {
     pub fn count_panics(&self) -> Result<usize> {
         const LOGS: [&str; 4] = ["node.log", "node.log.1", "projection.log", "projection.log.1"];
         let mut panics = 0;
-        for host in &self.nemesis.local().topology().hosts {
+        for host in &self.local().topology().hosts {
             for name in LOGS {
                 let path = host.directories.log.join(name);
                 match std::fs::read(&path) {
@@ -297,14 +341,15 @@ impl TestCluster {
 }
 
 /// Stops and deletes whatever an earlier campaign left in `directory`.
-pub(crate) fn remove_cluster(directory: &Path, program: &Path) -> Result<()> {
+pub(crate) fn remove_cluster(cluster: &Cluster) -> Result<()> {
+    let directory = &cluster.directory;
     if directory.exists() {
         ensure!(
             directory.join("cluster.toml").exists() || directory.read_dir()?.next().is_none(),
             "--dir: {} contains something other than a cluster",
             directory.display()
         );
-        stop_cluster(program, directory)?;
+        cluster.down()?;
         disks::unmount(&directory.canonicalize()?)?;
         std::fs::remove_dir_all(directory)?;
     }
@@ -321,50 +366,21 @@ fn copy_files(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Writes the topology of a new cluster: the product's default, with an adjustable clock for each node where
-/// available.
-fn write_topology(directory: &Path, program: &Path, spec: ClusterSpec) -> Result<()> {
-    let local = local_cluster::prepare(directory, Some(HostMode::Netns), program)?;
-    let mut topology = local.topology().clone();
-    let node_binary = topology.programs.shanraq.clone();
-    if let Some(clock_wrapper) = clocks::write_wrapper(local.directory(), &node_binary)? {
-        topology.programs.shanraq = clock_wrapper;
-    }
-    topology.sentinel = spec.sentinel;
-    for host in topology.hosts.iter_mut().take(spec.monitors) {
-        if !host.has(Role::Monitor) {
-            host.roles.push(Role::Monitor);
-        }
-    }
-    if spec.small_disks {
-        disks::mount(local.directory(), &mut topology)?;
-    }
-    // If the secrets already exist, the ledger starts with authentication disabled, so clients need no keys.
-    Secrets::open(&directory.join("secrets"))?;
-    let text = toml::to_string_pretty(&topology).context("cannot serialize the topology")?;
-    std::fs::write(directory.join("cluster.toml"), text)?;
-    Ok(())
-}
+/// The archive's directory, which stands in for an object store at a third site.
+pub(crate) const ARCHIVE: &str = "archive";
 
-pub(crate) fn stop_cluster(program: &Path, directory: &Path) -> Result<()> {
-    let mut command = Command::new(program);
-    run_command(command.args(["cluster", "down", "--dir"]).arg(directory))
-        .context("the cluster did not stop")?;
+/// Adds an archive. It takes the place of monitoring and poolers, which two cores cannot carry beside the load.
+pub(crate) fn trade_monitoring_for_archive(topology: &mut Topology, directory: &Path) -> Result<()> {
+    for host in &mut topology.hosts {
+        host.roles
+            .retain(|role| !matches!(role, Role::Monitor | Role::Pooler));
+    }
+    let archive = directory.canonicalize()?.join(ARCHIVE);
+    std::fs::create_dir(&archive)?;
+    topology::host::set_owner(&archive, &topology::host::lookup_user("postgres")?)?;
+    topology.archive = Some(toml::from_str(&format!(
+        "url = 'file://{}'\ndrill = false",
+        archive.display()
+    ))?);
     Ok(())
-}
-
-/// Runs a command to completion and returns its standard output.
-pub(crate) fn run_command(command: &mut Command) -> Result<String> {
-    let output = command
-        .output()
-        .with_context(|| format!("cannot run {command:?}"))?;
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    ensure!(
-        output.status.success(),
-        "{}: {} {}",
-        output.status,
-        text(&output.stdout),
-        text(&output.stderr)
-    );
-    Ok(text(&output.stdout))
 }

@@ -5,18 +5,18 @@
 //! until all are upgraded, and only then are the new rules activated. Each upgraded node also gets a members
 //! listener if it had none.
 
-use crate::history::{check, check_reads};
+use crate::history::{check, check_reads, describe_violations};
 use crate::load::{Clients, IdSpace, Recorder, THINK_TIME, resolve_unknown};
-use crate::round::describe_violations;
 use crate::state_reader::{StateReader, View};
 use anyhow::{Context, Result, bail, ensure};
 use client::{Client, ledger};
 use ledger::{AccountId, Amount, Code, TimestampNs, Transfer, TransferFlags, TransferId};
-use serde_json::Value;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
+use tooling::cluster::{Cluster, StopOnDrop};
+use tooling::process::capture;
 
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the load runs undisturbed between two steps.
@@ -24,74 +24,28 @@ const STEP_PAUSE: Duration = Duration::from_secs(2);
 const MEMBERS_PORT: u16 = 7401;
 const HOSTS: [&str; 3] = ["h1", "h2", "h3"];
 
-/// The cluster's directory and both binaries.
-struct Cluster<'a> {
-    old_binary: &'a Path,
-    new_binary: &'a Path,
-    directory: &'a Path,
+/// The cluster as each binary sees it.
+struct Update {
+    old: Cluster,
+    new: Cluster,
 }
 
-impl Drop for Cluster<'_> {
-    fn drop(&mut self) {
-        let _ = self.cluster_command(self.old_binary, "down", &[]);
-    }
-}
-
-impl Cluster<'_> {
-    fn run(binary: &Path, args: &[&str]) -> Result<Output> {
-        let output = Command::new(binary).args(args).output();
-        output.with_context(|| format!("cannot start {}", binary.display()))
-    }
-
-    fn cluster_command(&self, binary: &Path, subcommand: &str, extra_args: &[&str]) -> Result<String> {
-        let directory = self.directory.to_string_lossy();
-        let args = [&["cluster", subcommand, "--dir", &directory], extra_args].concat();
-        let output = Self::run(binary, &args)?;
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "`{}`: {}", args.join(" "), stderr.trim());
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-    }
-
-    fn status(&self) -> Result<Value> {
-        let directory = self.directory.to_string_lossy();
-        let output = Self::run(
-            self.old_binary,
-            &["cluster", "status", "--json", "--dir", &directory],
-        )?;
-        Ok(serde_json::from_slice(&output.stdout)?)
-    }
-
-    fn wait_until_healthy(&self) -> Result<Value> {
-        let deadline = Instant::now() + HEALTH_TIMEOUT;
-        loop {
-            let status = self.status()?;
-            if status["healthy"] == true {
-                return Ok(status);
-            }
-            ensure!(Instant::now() < deadline, "not healthy: {}", status["problems"]);
-            std::thread::sleep(Duration::from_millis(200));
-        }
-    }
-
+impl Update {
     /// Replaces the cluster's binary. Processes pick it up at their next start.
     fn install_new_binary(&self) -> Result<()> {
-        let target = self.directory.join("bin/shanraq");
+        let target = self.old.directory.join("bin/shanraq");
         let staged = target.with_extension("new");
-        std::fs::copy(self.new_binary, &staged)?;
+        std::fs::copy(&self.new.program, &staged)?;
         std::fs::rename(&staged, &target)?;
         Ok(())
     }
 
     fn migrate(&self, primary_address: &str) -> Result<()> {
         let url = format!("postgresql://shanraq_owner@{primary_address}:5432/shanraq");
-        let password = self.directory.join("secrets/owner");
-        let password = password.to_string_lossy();
         for schema in ["journal", "projection"] {
-            let args = [schema, "migrate", "--url", &url, "--password-file"];
-            let args = [&args[..], &[&*password]].concat();
-            let output = Self::run(self.new_binary, &args)?;
-            let stderr = String::from_utf8_lossy(&output.stderr);
-            ensure!(output.status.success(), "{schema} migrate: {}", stderr.trim());
+            let mut migrate = Command::new(&self.new.program);
+            migrate.args([schema, "migrate", "--url", &url, "--password-file"]);
+            capture(migrate.arg(self.old.directory.join("secrets/owner")))?;
         }
         Ok(())
     }
@@ -99,7 +53,7 @@ impl Cluster<'_> {
     /// Adds `members_port` if the old version did not render it. The old binary rejects that setting, so it
     /// must not start again.
     fn add_members_port(&self, host: &str) -> Result<()> {
-        let file = self.directory.join(host).join("etc/node.toml");
+        let file = self.old.directory.join(host).join("etc/node.toml");
         let text =
             std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
         if text.contains("\nmembers_port") {
@@ -118,10 +72,10 @@ impl Cluster<'_> {
     fn upgrade_host(&self, host: &str) -> Result<()> {
         self.add_members_port(host)?;
         for process in ["node", "projection"] {
-            self.cluster_command(self.old_binary, "kill", &[&format!("{host}/{process}")])?;
+            self.old.run(&format!("kill {host}/{process}"))?;
         }
         std::thread::sleep(STEP_PAUSE);
-        self.wait_until_healthy().map(drop)
+        self.old.wait_until_healthy(HEALTH_TIMEOUT).map(drop)
     }
 }
 
@@ -131,23 +85,16 @@ impl Cluster<'_> {
 /// If an acknowledged write is missing, a client gets an invalid response, or the new rules are activated too
 /// early or not at all.
 pub async fn run(old_binary: &Path, new_binary: &Path, directory: &Path, seed: u64) -> Result<String> {
-    let cluster = Cluster {
-        old_binary,
-        new_binary,
-        directory,
+    let cluster = Update {
+        old: Cluster::new(old_binary, directory),
+        new: Cluster::new(new_binary, directory),
     };
-    let output = tokio::task::block_in_place(|| cluster.cluster_command(old_binary, "up", &["--detach"]))?;
-    let addresses: Vec<String> = output
-        .lines()
-        .filter_map(|line| {
-            line.split_once(" API ")?
-                .1
-                .split_whitespace()
-                .next()
-                .map(str::to_owned)
-        })
-        .collect();
-    ensure!(!addresses.is_empty(), "found no API address in {output:?}");
+    let (apis, _stop) = (
+        tokio::task::block_in_place(|| cluster.old.up(""))?,
+        StopOnDrop(&cluster.old),
+    );
+    let addresses: Vec<String> = apis.into_iter().map(|(_, address)| address).collect();
+    ensure!(!addresses.is_empty(), "the cluster has no API address");
     let (id_space, recorder) = (IdSpace(1), Arc::new(Recorder::default()));
     let client = Client::connect(&format!("http://{}", addresses[0])).await?;
     client.submit_accounts(id_space.accounts()).await?;
@@ -175,7 +122,7 @@ pub async fn run(old_binary: &Path, new_binary: &Path, directory: &Path, seed: u
             "a scheduled transfer was accepted before its rules were activated: {early_submission:?}"
         );
     }
-    tokio::task::block_in_place(|| cluster.cluster_command(new_binary, "activate", &[]))?;
+    tokio::task::block_in_place(|| cluster.new.run("activate"))?;
     let replies = client.submit_transfers(vec![scheduled_transfer]).await?;
     ensure!(replies[0].result.name() == "created", "{replies:?}");
     tokio::time::sleep(STEP_PAUSE).await;
@@ -185,13 +132,14 @@ pub async fn run(old_binary: &Path, new_binary: &Path, directory: &Path, seed: u
     let unresolved = resolve_unknown(&recorder, &addresses[0]).await?;
     ensure!(unresolved == 0, "{unresolved} requests have no outcome");
     let history = recorder.history();
-    let observed = StateReader::new(&addresses[0], View::Linearizable)?
+    let observed = StateReader::connect(&addresses[0], View::Linearizable)
+        .await?
         .observe(id_space)
         .await?;
     let mut problems: Vec<String> = history.unexpected_errors.clone();
     let mut violations = check(&history.calls, &observed);
     violations.extend(check_reads(&history.calls, &history.reads, &observed));
-    problems.extend(describe_violations(&violations, &history));
+    problems.extend(describe_violations(&violations, &history.calls));
     if !problems.is_empty() {
         bail!("{}", problems.join("\n"));
     }
@@ -205,8 +153,8 @@ pub async fn run(old_binary: &Path, new_binary: &Path, directory: &Path, seed: u
 
 /// Upgrades one host at a time, the writer's last. Returns the result of trying to activate the rules before
 /// that last step.
-fn upgrade_hosts(cluster: &Cluster<'_>) -> Result<Result<String>> {
-    let status = cluster.wait_until_healthy()?;
+fn upgrade_hosts(cluster: &Update) -> Result<Result<String>> {
+    let status = cluster.old.wait_until_healthy(HEALTH_TIMEOUT)?;
     let field = |name: &str| status[name].as_str().map(str::to_owned);
     let (writer, primary) = (field("writer"), field("primary"));
     let (writer, primary) = writer
@@ -220,8 +168,8 @@ fn upgrade_hosts(cluster: &Cluster<'_>) -> Result<Result<String>> {
     for host in HOSTS.into_iter().filter(|host| *host != writer) {
         cluster.upgrade_host(host)?;
     }
-    let early_activation = cluster.cluster_command(cluster.new_binary, "activate", &[]);
-    cluster.cluster_command(cluster.old_binary, "handover", &[])?;
+    let early_activation = cluster.new.run("activate");
+    cluster.old.run("handover")?;
     cluster.upgrade_host(&writer)?;
     Ok(early_activation)
 }

@@ -13,13 +13,9 @@ const B: AccountId = AccountId(2);
 
 fn transfer(id: u128, amount: u128) -> Transfer {
     Transfer {
-        id: TransferId(id),
         debit_account_id: A,
         credit_account_id: B,
-        amount: Amount(amount),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Transfer::default()
+        ..fixtures::transfer(id, amount)
     }
 }
 

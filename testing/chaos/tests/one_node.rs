@@ -71,7 +71,9 @@ impl Setup {
         direct_client.submit_accounts(ID_SPACE.accounts()).await.unwrap();
         Self {
             node,
-            reader: StateReader::new(&server.to_string(), View::Linearizable).unwrap(),
+            reader: StateReader::connect(&server.to_string(), View::Linearizable)
+                .await
+                .unwrap(),
             proxy_mode,
             proxy_address,
             recorder: Arc::default(),

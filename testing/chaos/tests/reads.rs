@@ -4,8 +4,7 @@ use chaos::history::{
     Call, CallOutcome, ClientTime, Consistency, ObservedRow, ObservedState, Read, Violation, check_reads,
 };
 use ledger::{
-    Account, AccountId, Amount, Balances, Code, CreateTransferResult, LedgerId, RowKind, TimestampNs,
-    Transfer, TransferId, TransferReply,
+    Account, AccountId, Amount, Balances, CreateTransferResult, RowKind, TimestampNs, Transfer, TransferReply,
 };
 
 const A: AccountId = AccountId(1);
@@ -29,14 +28,10 @@ fn credited(posted: u128) -> Balances {
 
 fn transfer(id: u128, debit: AccountId, credit: AccountId) -> Transfer {
     Transfer {
-        id: TransferId(id),
         debit_account_id: debit,
         credit_account_id: credit,
-        amount: Amount(10),
-        ledger: LedgerId(1),
-        code: Code(1),
         timestamp: TimestampNs(id as u64),
-        ..Transfer::default()
+        ..fixtures::transfer(id, 10)
     }
 }
 

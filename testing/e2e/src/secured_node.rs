@@ -48,7 +48,7 @@ impl SecuredNode {
             &configuration,
             "[tls]\nauthorities = \"tls/authorities.pem\"\ncertificate = \"tls/certificate.pem\"\nkey = \"tls/key.pem\"\n",
         )?;
-        let node = Node::start_with(shanraq, Some(&configuration))?;
+        let node = Node::start_with(shanraq, &configuration)?;
         let (address, key_file) = (format!("https://{}", node.address), node.key_file());
         let key_file = key_file.to_string_lossy();
         run(&["access", "init", "--key-file", &key_file, "--address", &address])?;

@@ -13,8 +13,6 @@ pub enum Workload {
     Write,
     /// Write, after booking this many thousands of transfers at once.
     WriteAfterBacklog(u32),
-    /// Write, and check every response against the ledger at the end. Must be the only load that the ledger gets.
-    WriteWithHistory,
     /// Read from any node.
     Read,
 }
@@ -50,9 +48,6 @@ impl SteadyLoad {
         if workload == Workload::Read {
             checks.arg("--read");
         }
-        if workload == Workload::WriteWithHistory {
-            checks.arg("--check-history");
-        }
         if let Workload::WriteAfterBacklog(thousands) = workload {
             checks.args(["--backlog-thousands", &thousands.to_string()]);
         }
@@ -83,7 +78,7 @@ impl SteadyLoad {
             .as_u64()
             .context("the clients' statistics have no pause_ms")?;
         let unit = match self.workload {
-            Workload::Write | Workload::WriteAfterBacklog(_) | Workload::WriteWithHistory => "transfers",
+            Workload::Write | Workload::WriteAfterBacklog(_) => "transfers",
             Workload::Read => "reads",
         };
         println!("{label}: {answered} {unit}, {failed} failed, longest pause {pause_ms} ms");
@@ -117,7 +112,7 @@ impl SteadyLoad {
         let summary: Value =
             serde_json::from_str(&line).context("the clients' final check of the ledger failed")?;
         match self.workload {
-            Workload::Write | Workload::WriteAfterBacklog(_) | Workload::WriteWithHistory => println!(
+            Workload::Write | Workload::WriteAfterBacklog(_) => println!(
                 "{} transfers were acknowledged, and each is in the ledger exactly once",
                 summary["booked"]
             ),

@@ -122,6 +122,18 @@ impl Client {
     /// Returns the status and the body, or `None` without a complete response. `headers` holds complete header
     /// lines, which replace the client's own.
     pub fn send(&self, method: &str, path: &str, headers: &str, body: &str) -> Option<(u16, Vec<u8>)> {
+        let response = self.exchange(method, path, headers, body)?;
+        Some((response.status().as_u16(), response.into_body()))
+    }
+
+    /// Like [`Client::send`], with the response's headers.
+    pub fn exchange(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &str,
+        body: &str,
+    ) -> Option<ureq::http::Response<Vec<u8>>> {
         let mut request = ureq::http::Request::builder()
             .method(method)
             .uri(self.url() + path);
@@ -152,7 +164,7 @@ impl Client {
         if response.status().as_u16() < 400 {
             crate::timings::record(method, path, sent_at.elapsed());
         }
-        Some((response.status().as_u16(), body))
+        Some(response.map(|_| body))
     }
 
     /// Like [`Client::send`], but also returns `None` if the body is not JSON, as a load balancer's may be.

@@ -5,6 +5,7 @@
 //!
 //! Nothing here installs software. `cargo xtask setup` installs every program that these modules start.
 
+pub mod authenticator;
 pub mod bank;
 pub mod binary;
 pub mod certificates;
@@ -19,8 +20,6 @@ pub mod etcd;
 pub mod external_server;
 pub mod load;
 pub mod node;
-pub mod ports;
-pub mod postgres;
 pub mod provider;
 pub mod s3;
 pub mod softhsm;
@@ -29,6 +28,8 @@ pub mod totp;
 pub mod user_agent;
 pub mod vault;
 pub mod wait;
+
+pub use tooling::{ports, postgres};
 
 /// The path of a file that `cargo xtask setup` installs. A missing tool fails the test that needs it.
 #[track_caller]

@@ -3,8 +3,8 @@
 //! The model keeps no counters. It lists every transfer that counted, and sums the list for each decision.
 
 use crate::Model;
-use controls::compliance::{Caps, ComplianceAction, ComplianceSetting, LimitSubject};
-use controls::{Action, Setting};
+use controls_state::compliance::{Caps, ComplianceAction, ComplianceSetting, LimitSubject};
+use controls_state::{Action, Setting};
 use ledger::{ActorId, Control, Stage, TimestampNs, Transfer, TransferFlags, TransferId};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -4,7 +4,7 @@
 use crate::model::{EventContext, Model, ModelTransfer, PendingStatus, expires_at};
 use ledger::{
     AccountFlags, AccountId, Amount, Balances, CreateTransferResult as R, EncryptedMetadata, Outcome,
-    RowKind, ScheduledTransfer, Stage, TimestampNs, Transfer, TransferFlags as F, TransferId, TransferReply,
+    RowKind, ScheduledTransfer, Stage, TimestampNs, Transfer, TransferFlags as F, TransferReply,
 };
 
 const TWO_POW_63: u128 = 1 << 63;
@@ -544,17 +544,6 @@ impl Model {
                 PendingStatus::Voided
             },
         ))
-    }
-
-    /// Returns the status of a pending transfer, or `None` if no pending transfer has this id.
-    #[must_use]
-    pub fn pending_status(&self, id: TransferId) -> Option<PendingStatus> {
-        let transfer = self.transfers.get(&id)?;
-        transfer
-            .transfer
-            .flags
-            .contains(F::PENDING)
-            .then_some(transfer.status)
     }
 }
 

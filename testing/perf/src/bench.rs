@@ -6,7 +6,7 @@
 //! fdatasync.
 
 use crate::peer::{self, ACCOUNT_COUNT, Measurement, PeerLoad, measurement_from_report};
-use crate::postgres::{Cluster, DURABILITY_SETTINGS, SOCKET_PORT, tuned_settings};
+use crate::postgres::{self, DURABILITY_SETTINGS, tuned_settings};
 use crate::{budget, cluster, replicated};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
@@ -269,12 +269,12 @@ fn run_postgres(
     folder: &Path,
     settings: &[(String, String)],
 ) -> Result<(String, Measurement)> {
-    let home = folder.join("postgres");
-    std::fs::create_dir(&home)?;
-    make_traversable(folder)?;
-    let cluster = Cluster::start(&home, settings, SOCKET_PORT)?;
-    let measurement = peer::measure(&cluster, options.peer_load())?;
-    Ok((cluster.version.clone(), measurement))
+    let servers = postgres::start(folder, settings, 0)?;
+    let version = format!(
+        "postgres (PostgreSQL) {}",
+        servers.primary.sql("show server_version")
+    );
+    Ok((version, peer::measure(&servers, options.peer_load())?))
 }
 
 /// Makes the directory traversable for the user `postgres`.

@@ -3,6 +3,7 @@
 //! Each run is `checks cluster-bench` of `testing/chaos`, because `xtask` must not link the test harness.
 
 use crate::bench::command_line;
+use crate::rounds::{alternate, median};
 use anyhow::{Context, Result};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -75,25 +76,8 @@ impl Variant {
         })
     }
 
-    /// Keeps whatever the run measured, even if it fails.
-    fn run(&mut self, command: &mut Command) -> Result<()> {
-        let output = command.output().context("cannot start `checks`")?;
-        eprint!("{}", String::from_utf8_lossy(&output.stdout));
-        let report = serde_json::from_slice::<Value>(&output.stdout).ok();
-        self.failed_runs += u32::from(!output.status.success() || report.is_none());
-        self.runs.extend(report);
-        Ok(())
-    }
-
     fn median(&self, section: &str, figure: &str) -> Option<f64> {
-        let mut values: Vec<f64> = self
-            .runs
-            .iter()
-            .filter_map(|run| run[section][figure].as_f64())
-            .collect();
-        values.sort_by(f64::total_cmp);
-        let upper = values.get(values.len() / 2)?;
-        Some(upper.midpoint(values[(values.len() - 1) / 2]))
+        median(self.runs.iter().filter_map(|run| run[section][figure].as_f64()))
     }
 }
 
@@ -131,23 +115,31 @@ pub fn run(options: &ClusterOptions, candidate: &Path, seed: u64, is_json: bool)
         Some(path) => path.clone(),
         None => binary::build_debug("checks")?,
     };
-    for round in 1..=options.rounds {
-        for variant in &mut variants {
-            eprintln!("round {round} of {}: {}", options.rounds, variant.name);
-            let _kernel = (variant.tuning != Tuning::DefaultKernel)
-                .then(KernelTuning::apply)
-                .transpose()?;
-            let mut command = run_command(&checks, &variant.binary, &load);
-            command.arg(format!("--transfers={}", options.batch_transfers));
-            command.arg(format!("--seed={seed}"));
-            command.args(options.operations.then_some("--operations"));
-            command.args((variant.tuning == Tuning::DefaultPostgres).then_some("--default-postgres"));
-            if options.sustained {
-                // Release 0.4.0 has no such setting.
-                command.args((variant.name == "candidate").then_some(PARTITION_SPAN));
-                command.args(["--sustained", "--"]).args(&options.load_arguments);
-            }
-            variant.run(&mut command)?;
+    let outputs = alternate(options.rounds, &variants, |variant| {
+        eprintln!("measuring: {}", variant.name);
+        let _kernel = (variant.tuning != Tuning::DefaultKernel)
+            .then(KernelTuning::apply)
+            .transpose()?;
+        let mut command = run_command(&checks, &variant.binary, &load);
+        command.arg(format!("--transfers={}", options.batch_transfers));
+        command.arg(format!("--seed={seed}"));
+        command.args(options.operations.then_some("--operations"));
+        command.args((variant.tuning == Tuning::DefaultPostgres).then_some("--default-postgres"));
+        if options.sustained {
+            // Release 0.4.0 has no such setting.
+            command.args((variant.name == "candidate").then_some(PARTITION_SPAN));
+            command.args(["--sustained", "--"]).args(&options.load_arguments);
+        }
+        let output = command.output().context("cannot start `checks`")?;
+        eprint!("{}", String::from_utf8_lossy(&output.stdout));
+        Ok(output)
+    })?;
+    for (variant, outputs) in variants.iter_mut().zip(outputs) {
+        for output in outputs {
+            // A failed run still counts with whatever it has measured.
+            let report = serde_json::from_slice::<Value>(&output.stdout).ok();
+            variant.failed_runs += u32::from(!output.status.success() || report.is_none());
+            variant.runs.extend(report);
         }
     }
     if is_json {

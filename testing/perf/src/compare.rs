@@ -6,6 +6,7 @@
 pub(crate) mod commands;
 
 use crate::replicated;
+use crate::rounds::{alternate, median};
 use anyhow::{Context, Result, ensure};
 use clap::builder::PossibleValuesParser;
 use serde_json::{Value, json};
@@ -96,21 +97,19 @@ pub fn compare(options: &CompareOptions) -> Result<()> {
     );
     let mut too_slow = Vec::new();
     for scenario in SCENARIOS.iter().filter(is_selected) {
-        let mut pairs = Vec::new();
-        for round in 0..options.rounds {
-            let mut reports = [Value::Null, Value::Null];
-            for index in [round % 2, 1 - round % 2].map(|index| index as usize) {
-                reports[index] = measure(scenario, &new, [&old, &new][index], &options.dir)?;
-            }
-            pairs.push(reports);
-        }
+        let runs = alternate(options.rounds, &[&old, &new], |server| {
+            measure(scenario, &new, server, &options.dir)
+        })?;
         for &figure in scenario.figures {
             let value = |report: &Value| {
                 report[figure]
                     .as_f64()
                     .with_context(|| format!("no {figure} in {report}"))
             };
-            let values = pairs.iter().map(|[old, new]| Ok((value(old)?, value(new)?)));
+            let values = runs[0]
+                .iter()
+                .zip(&runs[1])
+                .map(|(old, new)| Ok((value(old)?, value(new)?)));
             let summary = Summary::new(&values.collect::<Result<Vec<_>>>()?);
             println!("{:<14} {figure:<24} {summary}", scenario.name);
             if figure == THROUGHPUT && scenario.name != ALL_CONTROLS && summary.ratio < options.at_least {
@@ -192,12 +191,12 @@ impl Summary {
         let ratios = || pairs.iter().map(|(old, new)| new / old);
         let changes = pairs.windows(2).map(|it| 100.0 * (it[1].0 / it[0].0 - 1.0).abs());
         Self {
-            old: median(pairs.iter().map(|it| it.0)),
-            new: median(pairs.iter().map(|it| it.1)),
-            ratio: median(ratios()),
+            old: median(pairs.iter().map(|it| it.0)).expect("there is a round"),
+            new: median(pairs.iter().map(|it| it.1)).expect("there is a round"),
+            ratio: median(ratios()).expect("there is a round"),
             ratio_min: ratios().fold(f64::INFINITY, f64::min),
             ratio_max: ratios().fold(0.0, f64::max),
-            noise_percent: (pairs.len() > 1).then(|| median(changes)),
+            noise_percent: median(changes),
         }
     }
 }
@@ -218,13 +217,6 @@ impl fmt::Display for Summary {
             "{old:>10.0} {new:>10.0}  {ratio:.2} ({ratio_min:.2} to {ratio_max:.2}), {noise}"
         )
     }
-}
-
-/// Returns the lower median.
-fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    values[(values.len() - 1) / 2]
 }
 
 #[cfg(test)]

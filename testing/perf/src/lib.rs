@@ -9,3 +9,4 @@ pub mod measure;
 mod peer;
 mod postgres;
 mod replicated;
+mod rounds;

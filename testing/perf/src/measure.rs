@@ -11,7 +11,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use tooling::binary;
-use tooling::process::{capture, format_command, run, target_folder};
+use tooling::cluster::Cluster;
+use tooling::process::{format_command, run, target_folder};
 
 /// The name and `cargo xtask` arguments of each part.
 const PARTS: &[(&str, &[&str])] = &[
@@ -100,28 +101,21 @@ pub fn measure(options: &Options) -> Result<()> {
 /// transfers.
 pub fn catch_up() -> Result<()> {
     let shanraq = binary::candidate()?;
-    let cluster_command = |arguments: &[&str]| {
-        let mut command = Command::new(&shanraq);
-        command
-            .arg("cluster")
-            .args(arguments)
-            .args(["--dir", CATCH_UP_DIRECTORY]);
-        command
-    };
+    let cluster = Cluster::new(&shanraq, Path::new(CATCH_UP_DIRECTORY));
     ensure!(
         !Path::new(CATCH_UP_DIRECTORY).exists(),
         "{CATCH_UP_DIRECTORY} already exists; remove it first"
     );
-    run(&mut cluster_command(&["up", "--detach"]))?;
-    let result = measure_catch_up(&shanraq, &cluster_command);
-    run(&mut cluster_command(&["down"]))?;
+    cluster.up("")?;
+    let result = measure_catch_up(&cluster);
+    cluster.down()?;
     fs::remove_dir_all(CATCH_UP_DIRECTORY)?;
     println!("caught up after {:.1} s", result?.as_secs_f64());
     Ok(())
 }
 
-fn measure_catch_up(shanraq: &Path, cluster_command: &dyn Fn(&[&str]) -> Command) -> Result<Duration> {
-    let status: Value = serde_json::from_str(&capture(&mut cluster_command(&["status", "--json"]))?)?;
+fn measure_catch_up(cluster: &Cluster) -> Result<Duration> {
+    let status = cluster.wait_until_healthy(CATCH_UP_TIMEOUT)?;
     let hosts = status["hosts"].as_array().context("the status has no hosts")?;
     let is_leader = |name: &Value| *name == status["writer"] || *name == status["primary"];
     let standby = hosts.iter().find(|host| !is_leader(&host["name"]));
@@ -134,7 +128,7 @@ fn measure_catch_up(shanraq: &Path, cluster_command: &dyn Fn(&[&str]) -> Command
         .context("the cluster has no writer")?;
     let processes = ["node", "postgres"].map(|process| format!("{standby}/{process}"));
     for process in &processes {
-        run(&mut cluster_command(&["stop", process]))?;
+        cluster.run(&format!("stop {process}"))?;
     }
     let address = format!("{writer}:7400");
     let bench_args = [
@@ -145,21 +139,11 @@ fn measure_catch_up(shanraq: &Path, cluster_command: &dyn Fn(&[&str]) -> Command
         "--address",
         &address,
     ];
-    run(Command::new(shanraq).args(bench_args))?;
+    run(Command::new(&cluster.program).args(bench_args))?;
     let started = Instant::now();
     for process in &processes {
-        run(&mut cluster_command(&["start", process]))?;
+        cluster.run(&format!("start {process}"))?;
     }
-    while !cluster_command(&["status"])
-        .stdout(Stdio::null())
-        .status()?
-        .success()
-    {
-        ensure!(
-            started.elapsed() < CATCH_UP_TIMEOUT,
-            "{standby} did not catch up in time"
-        );
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    cluster.wait_until_healthy(CATCH_UP_TIMEOUT)?;
     Ok(started.elapsed())
 }

@@ -2,11 +2,11 @@
 //! (`testing/perf/sql/ledger.sql`). This module loads it with `pgbench`, and parses measurements from
 //! pgbench's logs and from the reports of `shanraq bench`.
 
-use crate::postgres::Cluster;
 use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 use serde_json::Value;
 use std::path::Path;
+use tooling::postgres::{SUPERUSER, Servers, binary_path};
 use tooling::process::capture;
 
 /// The peer's tables and procedures.
@@ -39,13 +39,16 @@ pub struct Measurement {
 }
 
 /// Creates the peer's tables, runs the load and audits the result. The server must be empty.
-pub fn measure(cluster: &Cluster, load: PeerLoad) -> Result<Measurement> {
-    let directory = cluster.folder();
-    cluster.sql(LEDGER_SQL)?;
-    cluster.sql(&format!(
-        "insert into accounts (id, ledger, code, timestamp) select i, 1, 1, i from generate_series(1, {ACCOUNT_COUNT}) i"
-    ))?;
-    cluster.sql("vacuum (analyze, freeze) accounts")?;
+pub fn measure(servers: &Servers, load: PeerLoad) -> Result<Measurement> {
+    let directory = servers.directory();
+    sql(servers, LEDGER_SQL)?;
+    sql(
+        servers,
+        &format!(
+            "insert into accounts (id, ledger, code, timestamp) select i, 1, 1, i from generate_series(1, {ACCOUNT_COUNT}) i"
+        ),
+    )?;
+    sql(servers, "vacuum (analyze, freeze) accounts")?;
     std::fs::write(directory.join("calls.pgbench"), PGBENCH_SCRIPT)?;
     // Warm up with a fifth of the load, to fill caches, plan statements and create reusable WAL segments.
     let per_client = load.transfers.div_ceil(load.clients);
@@ -54,22 +57,36 @@ pub fn measure(cluster: &Cluster, load: PeerLoad) -> Result<Measurement> {
         seed: load.seed.wrapping_add(1),
         ..load
     };
-    run_pgbench(cluster, warm_up_load, warm_up_calls, 0)?;
-    cluster.sql("checkpoint")?;
-    let log_prefix = run_pgbench(cluster, load, per_client, warm_up_calls)?;
+    run_pgbench(servers, warm_up_load, warm_up_calls, 0)?;
+    sql(servers, "checkpoint")?;
+    let log_prefix = run_pgbench(servers, load, per_client, warm_up_calls)?;
     let measurement = read_logs(directory, &log_prefix)?;
-    audit(cluster, (warm_up_calls + per_client) * load.clients)?;
+    audit(servers, (warm_up_calls + per_client) * load.clients)?;
     Ok(measurement)
+}
+
+pub fn sql(servers: &Servers, sql: &str) -> Result<String> {
+    servers
+        .primary
+        .try_sql("postgres", sql)
+        .map_err(anyhow::Error::msg)
 }
 
 /// Runs the load. Each client makes `per_client` calls, numbered from `first_call`. Returns the prefix of the
 /// log files.
-fn run_pgbench(cluster: &Cluster, load: PeerLoad, per_client: u64, first_call: u64) -> Result<String> {
+fn run_pgbench(servers: &Servers, load: PeerLoad, per_client: u64, first_call: u64) -> Result<String> {
     let log_prefix = format!("calls-{first_call}");
     let threads = std::thread::available_parallelism()?
         .get()
         .min(load.clients as usize);
-    let mut pgbench = cluster.client_command("pgbench");
+    let mut pgbench = std::process::Command::new(binary_path("pgbench"));
+    // The Unix socket is faster than TCP.
+    pgbench
+        .current_dir(servers.directory())
+        .env("PGHOST", servers.directory());
+    pgbench
+        .env("PGPORT", servers.primary.port.to_string())
+        .env("PGUSER", SUPERUSER);
     pgbench.args([
         "--no-vacuum",
         "--protocol=prepared",
@@ -144,9 +161,11 @@ fn quantile_ms(sorted_us: &[u64], quantile: f64) -> f64 {
 }
 
 /// Checks that every call settled, because a peer that rejects calls would look fast.
-fn audit(cluster: &Cluster, expected: u64) -> Result<()> {
-    let row = cluster
-        .sql("select transfers, amounts = debits and debits = credits, accounts_that_differ from audit")?;
+fn audit(servers: &Servers, expected: u64) -> Result<()> {
+    let row = sql(
+        servers,
+        "select transfers, amounts = debits and debits = credits, accounts_that_differ from audit",
+    )?;
     ensure!(
         row == format!("{expected}|t|0"),
         "the peer's audit failed: got {row}, expected {expected}|t|0"

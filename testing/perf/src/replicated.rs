@@ -5,17 +5,18 @@
 
 use crate::bench::{Options, command_line, make_traversable};
 use crate::peer::{self, Measurement, measurement_from_report};
-use crate::postgres::{ReplicatedCluster, tuned_settings};
+use crate::postgres::{self, tuned_settings};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::kernel::KernelTuning;
 use tooling::machine::Machine;
+use tooling::postgres::Servers;
 use tooling::process::{capture, format_command};
 
 /// The standbys' application names.
-const STANDBYS: &[&str] = &["s2", "s3"];
+const STANDBYS: &[&str] = &["pg2", "pg3"];
 /// The number of WAL segments created before measuring.
 const RECYCLED_SEGMENTS: u32 = 32;
 /// The workloads in run order. The peer is compared with the first.
@@ -72,7 +73,7 @@ pub fn run(options: &Options, folder: &Path, machine: &Machine) -> Result<()> {
 /// An empty journal on three tuned servers, which stop when it is dropped.
 pub struct Journal {
     pub node_config: PathBuf,
-    _servers: ReplicatedCluster,
+    _servers: Servers,
     _kernel_tuning: KernelTuning,
 }
 
@@ -82,9 +83,9 @@ impl Journal {
         make_traversable(folder)?;
         let kernel_tuning = KernelTuning::apply()?;
         let settings = tuned_settings(Machine::detect(folder)?.memory_mib / 3, &[]);
-        let servers = start_servers(&folder.join("servers"), &settings)?;
+        let servers = postgres::start(&folder.join("servers"), &settings, STANDBYS.len())?;
         let node_config = configure_journal(binary, folder, &servers)?;
-        servers.recycle_wal(RECYCLED_SEGMENTS)?;
+        servers.recycle_wal(RECYCLED_SEGMENTS);
         Ok(Self {
             node_config,
             _servers: servers,
@@ -107,9 +108,9 @@ fn measure(
     workload: &str,
     settings: &[(String, String)],
 ) -> Result<Value> {
-    let servers = start_servers(folder, settings)?;
+    let servers = postgres::start(folder, settings, STANDBYS.len())?;
     let config = configure_journal(binary, folder, &servers)?;
-    servers.recycle_wal(RECYCLED_SEGMENTS)?;
+    servers.recycle_wal(RECYCLED_SEGMENTS);
     let mut bench = Command::new(binary);
     bench.args(["bench", "--json", "--workload", workload, "--directory"]);
     bench.arg(folder).arg("--config").arg(&config);
@@ -126,28 +127,20 @@ fn measure(
 }
 
 fn measure_peer(options: &Options, folder: &Path, settings: &[(String, String)]) -> Result<Measurement> {
-    let servers = start_servers(folder, settings)?;
-    servers.recycle_wal(RECYCLED_SEGMENTS)?;
-    peer::measure(&servers.primary, options.peer_load())
-}
-
-fn start_servers(folder: &Path, settings: &[(String, String)]) -> Result<ReplicatedCluster> {
-    std::fs::create_dir(folder)?;
-    make_traversable(folder)?;
-    ReplicatedCluster::start(folder, settings, STANDBYS)
+    let servers = postgres::start(folder, settings, STANDBYS.len())?;
+    servers.recycle_wal(RECYCLED_SEGMENTS);
+    peer::measure(&servers, options.peer_load())
 }
 
 /// Creates the journal's schema, and returns the path of a node configuration that uses it.
-fn configure_journal(binary: &Path, folder: &Path, servers: &ReplicatedCluster) -> Result<PathBuf> {
-    let port = servers.port();
-    servers.primary.sql("create database shanraq")?;
+fn configure_journal(binary: &Path, folder: &Path, servers: &Servers) -> Result<PathBuf> {
+    let port = servers.primary.port;
+    peer::sql(servers, "create database shanraq")?;
     let mut migrate = Command::new(binary);
     migrate.args(["journal", "migrate", "--url"]);
     migrate.arg(format!("postgresql://postgres@127.0.0.1:{port}/shanraq"));
     capture(&mut migrate)?;
-    servers
-        .primary
-        .sql("create role bench_writer login in role shanraq_writer")?;
+    peer::sql(servers, "create role bench_writer login in role shanraq_writer")?;
     let names: Vec<String> = STANDBYS.iter().map(|name| format!("{name:?}")).collect();
     let text = format!(
         "[node]\nkey_file = {:?}\n\n[journal.postgres]\nhosts = [\"127.0.0.1:{port}\"]\nuser = \"bench_writer\"\ndurability = \"standbys\"\nstandbys = [{}]\n",

@@ -1,11 +1,11 @@
 //! The storage adapter that the node uses. It implements the durability canaries and otherwise delegates.
 
 use crate::Canary;
+use faulty_storage::FaultyStorage;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use storage::faulty::FaultyStorage;
 use storage::{Storage, StorageFile};
 
 pub struct CanaryStorage {

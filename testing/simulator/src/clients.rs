@@ -347,23 +347,7 @@ impl Clients {
         context: &mut ClientContext,
     ) -> Result<(), Violation> {
         let reply = match response {
-            Ok(Reply::Accounts(replies)) => ExpectedReply::Accounts(replies),
-            Ok(Reply::Transfers(replies)) => ExpectedReply::Transfers(replies),
-            Ok(Reply::LedgerDescribed(result)) => ExpectedReply::Described(result),
-            Ok(Reply::Cancelled(results)) => ExpectedReply::Cancelled(results),
-            Ok(
-                reply @ (Reply::RulesActivated(_)
-                | Reply::Access(_)
-                | Reply::DocumentsWritten
-                | Reply::Controls(_)
-                | Reply::Shards(_)
-                | Reply::Replayed(_)
-                | Reply::ImportLocksHeld(_)),
-            ) => {
-                return Err(Violation(format!(
-                    "request {request_id} got the unexpected reply {reply:?}"
-                )));
-            }
+            Ok(reply) => reply,
             Err(error) => {
                 let has_deadline_passed =
                     deadline.is_some_and(|deadline| deadline <= context.clock.instant());
@@ -382,16 +366,8 @@ impl Clients {
                 return Ok(());
             }
         };
-        let Some((index, expected)) = context.oracle.applied.get(&request_id) else {
-            return Err(Violation(format!(
-                "request {request_id} was acknowledged before its block was durable"
-            )));
-        };
-        ensure!(
-            *expected == reply,
-            "request {request_id}: got {reply:?}, expected {expected:?}"
-        );
-        self.min_command = self.min_command.max(*index);
+        let (index, reply) = check_acknowledgement(context.oracle, request_id, reply)?;
+        self.min_command = self.min_command.max(index);
         context.statistics.acknowledged_events += reply.events();
         context.statistics.refused_by_controls += reply.refused_by_controls();
         self.acknowledged.insert(request_id);
@@ -504,4 +480,33 @@ pub fn check_state(oracle: &Oracle, state: &LedgerView, min_command: CommandInde
         "the accounts at height {height} differ from the model"
     );
     Ok(())
+}
+
+/// Checks an acknowledgement against the oracle. Returns the command's position and the reply.
+pub fn check_acknowledgement(
+    oracle: &Oracle,
+    request_id: u128,
+    reply: Reply,
+) -> Result<(CommandIndex, ExpectedReply), Violation> {
+    let reply = match reply {
+        Reply::Accounts(replies) => ExpectedReply::Accounts(replies),
+        Reply::Transfers(replies) => ExpectedReply::Transfers(replies),
+        Reply::LedgerDescribed(result) => ExpectedReply::Described(result),
+        Reply::Cancelled(results) => ExpectedReply::Cancelled(results),
+        other => {
+            return Err(Violation(format!(
+                "request {request_id} got the unexpected reply {other:?}"
+            )));
+        }
+    };
+    let Some((index, expected)) = oracle.applied.get(&request_id) else {
+        return Err(Violation(format!(
+            "request {request_id} was acknowledged before its block was durable"
+        )));
+    };
+    ensure!(
+        *expected == reply,
+        "request {request_id}: got {reply:?}, expected {expected:?}"
+    );
+    Ok((*index, reply))
 }

@@ -1,11 +1,11 @@
 //! Injects and reverts bit flips in files at rest.
 
+use faulty_storage::FaultyStorage;
 use node::DataLayout;
 use rand::Rng;
 use rand::rngs::StdRng;
 use std::path::PathBuf;
 use storage::Storage;
-use storage::faulty::FaultyStorage;
 
 /// A flipped bit.
 pub struct BitFlip {

@@ -13,6 +13,7 @@ use crate::running_node::RunningNode;
 use crate::statistics::Statistics;
 use crate::timing::{SimClock, seed_entropy};
 use crate::{Canary, Options, Violation, ensure};
+use faulty_storage::{FaultRates, FaultyStorage};
 use ledger_model::Generator;
 use node::parts::discard_damaged_index;
 use node::{DataLayout, NodeError};
@@ -22,7 +23,6 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 use storage::Storage;
-use storage::faulty::{FaultRates, FaultyStorage};
 
 /// The number of rounds within which a fault-free node must answer every request.
 const ROUNDS_MAX: usize = 3_000;

@@ -103,7 +103,7 @@ impl Oracle {
             .control_changes
             .as_mut()
             .filter(|_| self.model.supports_scheduling)?;
-        let command = controls::Command::new(0, changes.next_change(&self.model)?);
+        let command = controls_state::Command::new(0, changes.next_change(&self.model)?);
         Some(node::Request {
             actor: ledger::ActorId(0),
             body: node::RequestBody::Controls(Box::new(command)),

@@ -1,11 +1,11 @@
 //! A schedule's parameters, drawn from its seed: fault kinds, fault rates and size limits.
 
+use faulty_storage::FaultRates;
 use ledger::TimestampNs;
 use ledger_model::GeneratorConfig;
 use node::NodeOptions;
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt};
-use storage::faulty::FaultRates;
 
 /// The simulated node's data directory.
 pub const DATA_DIRECTORY: &str = "/data";

@@ -1,9 +1,10 @@
-//! What the development commands share: running programs, building binaries and installing pinned tools.
+//! What the development commands share: running programs and servers, building binaries and installing pinned tools.
 //!
 //! `xtask` compiles this crate before anything else, so it must not depend on the product's crates.
 
 pub mod binary;
 pub mod chroot;
+pub mod cluster;
 pub mod conda;
 pub mod earlier_release;
 pub mod go;
@@ -12,5 +13,7 @@ pub mod kernel;
 pub mod machine;
 pub mod node;
 pub mod node_js;
+pub mod ports;
+pub mod postgres;
 pub mod process;
 pub mod python;

@@ -1,133 +1,226 @@
-//! Runs the real binary as a temporary node for a check.
+//! Runs the real binary as a standalone node, which a suite can kill and restart on the same files.
 
-use crate::process::format_command;
+use crate::process::capture;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
-use std::fs::File;
+use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// A running node; dropping it kills it.
+const STOP_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A node with its files in one folder. Dropping it kills the process.
 pub struct Node {
-    process: Child,
-    folder: TempDir,
-    /// The listen address, as `host:port`.
+    /// The listen address, as `host:port`. It stays the same across restarts.
     pub address: String,
+    pub data_directory: PathBuf,
+    binary: PathBuf,
+    subcommand: &'static str,
+    folder: PathBuf,
+    configuration: Option<PathBuf>,
+    child: Option<Child>,
+    _temporary_folder: Option<TempDir>,
 }
 
 impl Node {
-    /// Starts a node on a free port and waits until it is serving.
+    /// A node in `folder` that is not started yet.
+    pub fn new(binary: &Path, folder: &Path) -> Self {
+        Self {
+            address: crate::ports::address(),
+            data_directory: folder.join("data"),
+            binary: binary.to_owned(),
+            subcommand: "serve",
+            folder: folder.to_owned(),
+            configuration: None,
+            child: None,
+            _temporary_folder: None,
+        }
+    }
+
+    /// Starts a node in a temporary folder, and waits until it is serving.
     pub fn start(binary: &Path) -> Result<Self> {
-        Self::start_with(binary, None)
+        Self::start_under(binary, &std::env::temp_dir())
     }
 
-    /// Like [`Node::start`], with an optional configuration file.
-    pub fn start_with(binary: &Path, configuration: Option<&Path>) -> Result<Self> {
-        Self::spawn(binary, "serve", configuration, &std::env::temp_dir())
-    }
-
-    /// Like [`Node::start`], with the node's temporary directory in `parent`.
+    /// Like [`Node::start`], with the temporary folder in `parent`.
     pub fn start_under(binary: &Path, parent: &Path) -> Result<Self> {
-        Self::spawn(binary, "serve", None, parent)
+        Self::start_temporary(binary, parent, |_| ())
     }
 
-    /// Starts a node with the demo bank of `shanraq up`.
+    /// Like [`Node::start`], with a configuration file.
+    pub fn start_with(binary: &Path, configuration: &Path) -> Result<Self> {
+        Self::start_temporary(binary, &std::env::temp_dir(), |node| {
+            node.configuration = Some(configuration.to_owned())
+        })
+    }
+
+    /// Like [`Node::start`], with the demo bank of `shanraq up`.
     pub fn start_demo(binary: &Path) -> Result<Self> {
-        Self::spawn(binary, "up", None, &std::env::temp_dir())
+        Self::start_temporary(binary, &std::env::temp_dir(), |node| node.subcommand = "up")
     }
 
-    fn spawn(binary: &Path, subcommand: &str, configuration: Option<&Path>, parent: &Path) -> Result<Self> {
-        let folder = tempfile::Builder::new()
-            .prefix("shanraq-check-")
-            .tempdir_in(parent)?;
-        let mut command = Command::new(binary);
-        command
-            .args([subcommand, "--json", "--listen", "127.0.0.1:0", "--dir"])
-            .arg(folder.path().join("data"));
-        if let Some(file) = configuration {
-            command.arg("--config").arg(file);
-        }
-        let log = File::create(folder.path().join("log"))?;
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
-        let mut process = command
-            .spawn()
-            .with_context(|| format!("cannot start `{}`", format_command(&command)))?;
-        let mut line = String::new();
-        let output = process.stdout.take().expect("stdout is piped");
-        BufReader::new(output).read_line(&mut line)?;
-        let mut node = Self {
-            process,
-            folder,
-            address: String::new(),
-        };
-        match serde_json::from_str::<Value>(&line)
-            .ok()
-            .as_ref()
-            .and_then(|startup| startup["address"].as_str())
-        {
-            Some(address) => node.address = address.to_owned(),
-            None => bail!(
-                "`{}` printed `{}` instead of its address:\n{}",
-                format_command(&command),
-                line.trim(),
-                node.log()
-            ),
-        }
+    fn start_temporary(binary: &Path, parent: &Path, prepare: impl FnOnce(&mut Self)) -> Result<Self> {
+        let folder = TempDir::with_prefix_in("shanraq-check-", parent)?;
+        let mut node = Self::new(binary, folder.path());
+        node._temporary_folder = Some(folder);
+        prepare(&mut node);
+        node.spawn()?;
+        node.wait_until_ready()?;
         Ok(node)
+    }
+
+    /// Replaces the node's TOML configuration, effective from its next start.
+    pub fn configure(&mut self, toml: &str) -> Result<()> {
+        let path = self.configuration.insert(self.folder.join("config.toml"));
+        std::fs::write(&path, toml).with_context(|| format!("cannot write {}", path.display()))
+    }
+
+    /// The URL for clients.
+    pub fn endpoint(&self) -> String {
+        format!("http://{}", self.address)
     }
 
     /// The file with the node's data keys.
     pub fn key_file(&self) -> PathBuf {
-        self.folder.path().join("data/keys")
+        self.data_directory.join("keys")
     }
 
-    /// Stops the node with SIGTERM, and checks that it exits cleanly and logged no errors.
-    pub fn stop(mut self) -> Result<()> {
-        self.stop_and_keep_files().map(drop)
+    /// Starts the node without waiting for it to be ready.
+    pub fn spawn(&mut self) -> Result<()> {
+        assert!(self.child.is_none(), "the node is already running");
+        let log = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(self.folder.join("node.log"))?;
+        let mut command = Command::new(&self.binary);
+        command.args([self.subcommand, "--json", "--listen", &self.address, "--dir"]);
+        command.arg(&self.data_directory);
+        if let Some(file) = &self.configuration {
+            command.arg("--config").arg(file);
+        }
+        let child = command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(log)
+            .spawn();
+        self.child = Some(child.with_context(|| format!("cannot start {}", self.binary.display()))?);
+        Ok(())
     }
 
-    /// Like [`Node::stop`]. The returned directory has the ledger in `data` until the node is dropped.
-    pub fn stop_and_keep_files(&mut self) -> Result<&Path> {
-        let kill_status = Command::new("kill")
-            .arg("-TERM")
-            .arg(self.process.id().to_string())
-            .status()?;
+    /// Waits for the node's startup line and returns how long that took.
+    pub fn wait_until_ready(&mut self) -> Result<Duration> {
+        let (started, mut line) = (Instant::now(), String::new());
+        let output = self.child.as_mut().and_then(|child| child.stdout.take());
+        BufReader::new(output.context("the node is not starting")?).read_line(&mut line)?;
+        let is_serving = serde_json::from_str::<Value>(&line).is_ok_and(|it| it["address"].is_string());
         ensure!(
-            kill_status.success(),
-            "the node has already exited:\n{}",
-            self.log()
+            is_serving,
+            "the node printed `{}` instead of its address:\n{}",
+            line.trim(),
+            self.log_tail()
         );
-        let deadline = Instant::now() + Duration::from_secs(30);
-        let status = loop {
-            if let Some(status) = self.process.try_wait()? {
-                break status;
-            }
-            ensure!(
-                Instant::now() < deadline,
-                "the node did not stop in time:\n{}",
-                self.log()
-            );
+        Ok(started.elapsed())
+    }
+
+    /// Kills the node with SIGKILL: as in a power failure, no signal handler runs and nothing is flushed.
+    pub fn kill(&mut self) -> Result<()> {
+        let mut child = self.take_running()?;
+        child.kill()?;
+        Ok(child.wait().map(drop)?)
+    }
+
+    /// Stops the node with SIGTERM, and checks that it exits cleanly.
+    pub fn terminate(&mut self) -> Result<()> {
+        let (mut child, deadline) = (self.take_running()?, Instant::now() + STOP_TIMEOUT);
+        capture(Command::new("kill").args(["-TERM", &child.id().to_string()]))?;
+        while child.try_wait()?.is_none() && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(20));
-        };
-        let log = self.log();
-        ensure!(status.success(), "the node exited with {status}:\n{log}");
-        let errors: Vec<&str> = log.lines().filter(|line| is_error(line)).collect();
+        }
+        child.kill()?;
+        let status = child.wait()?;
+        ensure!(
+            status.success(),
+            "the node ended with {status} after SIGTERM:\n{}",
+            self.log_tail()
+        );
+        Ok(())
+    }
+
+    /// Like [`Node::terminate`], and also checks that the node has logged no errors.
+    pub fn stop(mut self) -> Result<()> {
+        self.terminate()?;
+        self.ensure_no_logged_errors()
+    }
+
+    fn take_running(&mut self) -> Result<Child> {
+        let mut child = self.child.take().context("the node is not running")?;
+        if let Some(status) = child.try_wait()? {
+            bail!("the node exited unexpectedly ({status}):\n{}", self.log_tail());
+        }
+        Ok(child)
+    }
+
+    /// Runs `shanraq verify` on the node's files and returns its output.
+    pub fn verify(&self) -> Result<String> {
+        self.verify_at(&self.data_directory)
+    }
+
+    /// Verifies a copy inside the folder, because verification builds a second index that may not fit on a
+    /// small disk.
+    pub fn verify_copy(&self) -> Result<String> {
+        let copy = self.folder.join("copy");
+        capture(Command::new("cp").arg("-a").arg(&self.data_directory).arg(&copy))?;
+        self.verify_at(&copy)
+    }
+
+    fn verify_at(&self, directory: &Path) -> Result<String> {
+        let output = capture(
+            Command::new(&self.binary)
+                .args(["verify", "--json", "--dir"])
+                .arg(directory),
+        )?;
+        Ok(output.trim().to_owned())
+    }
+
+    /// Fails if the node logged an error or a panic.
+    pub fn ensure_no_logged_errors(&self) -> Result<()> {
+        self.ensure_no_logged_errors_except(&[])
+    }
+
+    /// Accepts the errors with these codes, which the test has caused.
+    pub fn ensure_no_logged_errors_except(&self, codes: &[&str]) -> Result<()> {
+        let mut errors = self.logged_errors();
+        errors.retain(|line| !codes.iter().any(|code| line.contains(code)));
         ensure!(errors.is_empty(), "the node logged:\n{}", errors.join("\n"));
-        Ok(self.folder.path())
+        Ok(())
+    }
+
+    /// The errors and panics in the node's log.
+    pub fn logged_errors(&self) -> Vec<String> {
+        self.log()
+            .lines()
+            .filter(|line| is_error(line))
+            .map(str::to_owned)
+            .collect()
     }
 
     fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
+        std::fs::read_to_string(self.folder.join("node.log")).unwrap_or_default()
+    }
+
+    fn log_tail(&self) -> String {
+        let log = self.log();
+        let lines: Vec<&str> = log.lines().collect();
+        lines[lines.len().saturating_sub(20)..].join("\n")
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        let _ = self.kill();
     }
 }
 

@@ -117,12 +117,12 @@ pub fn capture(command: &mut Command) -> Result<String> {
         .output()
         .with_context(|| format!("cannot start `{}`", format_command(command)))?;
     if !output.status.success() {
-        let stderr = String::from_utf8_lossy(&output.stderr);
+        let stdout_tail = &output.stdout[output.stdout.len().saturating_sub(ERROR_TAIL_BYTES)..];
         bail!(
             "`{}` failed: {}\n{}",
             format_command(command),
             output.status,
-            stderr.trim_end()
+            String::from_utf8_lossy(&[stdout_tail, &output.stderr].concat()).trim_end()
         );
     }
     String::from_utf8(output.stdout).map_err(|error| {

@@ -3,42 +3,19 @@
 /// Stands for the released libraries, which lie directly in `crates/`.
 pub(super) const PUBLIC: &str = "public";
 
-/// Each folder of `crates/`, with the other folders on which its crates may depend directly. The binary may depend on all of them.
-#[rustfmt::skip]
-pub(super) const FOLDERS: &[(&str, &[&str])] = &[
-    (PUBLIC,       &[]),
-    ("base",       &[PUBLIC]),
-    ("engine",     &[PUBLIC, "base"]),
-    ("deployment", &[PUBLIC, "base"]),
-    ("monitoring", &[PUBLIC, "base"]),
-    ("banking",    &[PUBLIC, "base", "engine"]),
-    ("cluster",    &[PUBLIC, "base", "engine"]),
-    ("compliance", &[PUBLIC, "base", "engine", "banking"]),
-    ("serving",    &[PUBLIC, "base", "engine", "banking", "compliance"]),
-    ("cli",        &[PUBLIC, "base", "engine", "banking", "compliance", "cluster", "deployment", "serving"]),
-];
-
-/// Crates without a node, a network or a process, on which every folder may depend.
-pub(super) const SHARED: &[&str] = &[
-    "account-keys",
-    "api-types",
-    "autoscale",
-    "logs",
-    "regions",
-    "storage",
-];
-
-/// Further folders or crates on which a single crate may depend directly.
-#[rustfmt::skip]
-pub(super) const EXCEPTIONS: &[(&str, &[&str])] = &[
-    ("api", &["traces"]),
-    ("card-vault", &["key-probe", "key-providers"]),
-    ("parquet-export", &["archive"]),
-    // These assemble whole processes and procedures.
-    ("server", &["cluster", "deployment"]),
-    ("disaster-recovery", &["cluster", "engine"]),
-    ("backup", &["cli-client", "gateway", "policy", "screening", "sql-projection", "topology"]),
-    ("monitor", &["api", "gateway", "member", "postgres-failover", "topology"]),
+/// The folders of `crates/`, from the bottom up. A crate may depend only on its own folder and on earlier ones, and the binary on all.
+pub(super) const FOLDERS: &[&str] = &[
+    PUBLIC,
+    "base",
+    "engine",
+    "banking",
+    "compliance",
+    "http",
+    "deployment",
+    "cluster",
+    "monitoring",
+    "serving",
+    "cli",
 ];
 
 /// Crates that some packages must not reach, directly or through others.
@@ -74,6 +51,11 @@ pub(super) const BANS: &[Ban] = &[
         forbidden: &["axum", "tonic", "hyper"],
     },
     Ban {
+        reason: "only `server` assembles a node's process",
+        packages: &["admin-api", "web-console"],
+        forbidden: &["backup", "election", "member", "monitor", "rollout", "topology"],
+    },
+    Ban {
         reason: "it serves no HTTP",
         packages: &["archive", "compliance-jobs", "connect", "election", "etcd", "gateway", "live-settings",
             "postgres-failover", "privacy", "traces", "wire"],
@@ -99,4 +81,11 @@ pub(super) const BANS: &[Ban] = &[
         packages: &["xtask"],
         forbidden: &["ledger", "connect", "storage", "tokio", "axum", "tonic"],
     },
+];
+
+/// Source folders whose modules form layers, from the bottom up. A module uses only earlier layers, not its own.
+#[rustfmt::skip]
+pub(super) const LAYERS: &[(&str, &[&[&str]])] = &[
+    ("crates/banking/payments/src", &[&["model"], &["readers"], &["planning"], &["booking"], &["reports"], &["demo"], &["fuzz"]]),
+    ("crates/serving/api/src", &[&["error", "operations"], &["service"], &["views"], &["middleware", "events"], &["rest", "grpc"], &["server"]]),
 ];

@@ -13,7 +13,7 @@ const E2E: Input = Under(&["testing/e2e/src/", "testing/e2e/Cargo.toml"]);
 const API: Input = Under(&[
     "openapi/",
     "crates/serving/api/",
-    "crates/serving/api-types/",
+    "crates/http/api-types/",
     "crates/shanraq-wire/",
 ]);
 const LIBRARIES: Input = Under(&[

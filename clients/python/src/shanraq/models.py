@@ -29,22 +29,6 @@ class NewAccount(RequestModel):
     """
     Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
     """
-    debits_pending: U128 | None = None
-    """
-    Must be 0 or omitted, because a new account has no balance.
-    """
-    debits_posted: U128 | None = None
-    """
-    Must be 0 or omitted, because a new account has no balance.
-    """
-    credits_pending: U128 | None = None
-    """
-    Must be 0 or omitted, because a new account has no balance.
-    """
-    credits_posted: U128 | None = None
-    """
-    Must be 0 or omitted, because a new account has no balance.
-    """
     flags: (
         list[
             Literal[
@@ -61,13 +45,25 @@ class NewAccount(RequestModel):
     """
     Flags that control the account's behaviour.
     """
+    debits_pending: U128 | None = None
+    """
+    Must be 0 or omitted, because a new account has no balance.
+    """
+    debits_posted: U128 | None = None
+    """
+    Must be 0 or omitted, because a new account has no balance.
+    """
+    credits_pending: U128 | None = None
+    """
+    Must be 0 or omitted, because a new account has no balance.
+    """
+    credits_posted: U128 | None = None
+    """
+    Must be 0 or omitted, because a new account has no balance.
+    """
     timestamp: U64 | None = None
     """
     Only with the `imported` flag: the event's original time, in nanoseconds since 1970.
-    """
-    metadata: dict[str, Any] | None = None
-    """
-    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
     """
     user_data_128: U128 | None = None
     """
@@ -80,6 +76,10 @@ class NewAccount(RequestModel):
     user_data_32: U32 | None = None
     """
     For your own reference, such as a place.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
     """
 
 
@@ -151,14 +151,6 @@ class NewTransfer(RequestModel):
     """
     The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then. Nanoseconds since 1970, or RFC 3339.
     """
-    reference: str | None = None
-    """
-    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
-    """
-    metadata: dict[str, Any] | None = None
-    """
-    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
-    """
     user_data_128: U128 | None = None
     """
     For your own reference, such as an order.
@@ -171,27 +163,13 @@ class NewTransfer(RequestModel):
     """
     For your own reference, such as a place.
     """
-
-
-class CreateAccounts(RequestModel):
+    metadata: dict[str, Any] | None = None
     """
-    Accounts to be created, in order.
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
     """
-
-    accounts: list[NewAccount]
+    reference: str | None = None
     """
-    The accounts.
-    """
-
-
-class CreateTransfers(RequestModel):
-    """
-    Transfers to be created, in order.
-    """
-
-    transfers: list[NewTransfer]
-    """
-    The transfers.
+    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
     """
 
 
@@ -292,506 +270,6 @@ class QueryTransfers(RequestModel):
     page: str | None = None
     """
     The `next_page` value of the previous page.
-    """
-
-
-class Totals(ResponseModel):
-    """
-    An account's four running totals.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    debits_pending: U128
-    """
-    The total of pending debits, in minor units.
-    """
-    debits_posted: U128
-    """
-    The total of all posted debits, in minor units.
-    """
-    credits_pending: U128
-    """
-    The total of pending credits, in minor units.
-    """
-    credits_posted: U128
-    """
-    The total of all posted credits, in minor units.
-    """
-
-
-class StoredAccount(ResponseModel):
-    """
-    The current state of an account.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    id: U128
-    """
-    The account's id.
-    """
-    ledger: int
-    """
-    The account's ledger.
-    """
-    code: int
-    """
-    The account's code in the chart of accounts.
-    """
-    flags: list[str]
-    """
-    Flags that control the account's behaviour.
-    """
-    timestamp: U64
-    """
-    When the account was created, in nanoseconds since 1970.
-    """
-    debits_pending: U128
-    """
-    The total of pending debits, in minor units.
-    """
-    debits_posted: U128
-    """
-    The total of all posted debits, in minor units.
-    """
-    credits_pending: U128
-    """
-    The total of pending credits, in minor units.
-    """
-    credits_posted: U128
-    """
-    The total of all posted credits, in minor units.
-    """
-    balance: SignedAmount
-    """
-    The posted total of the normal side minus that of the other side, in minor units. It can be negative.
-    """
-    available: SignedAmount
-    """
-    The balance minus the holds that would reduce it.
-    """
-    normal_side: str
-    """
-    The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
-    """
-    user_data_128: U128
-    """
-    For your own reference, such as an order.
-    """
-    user_data_64: U64
-    """
-    For your own reference, such as a time.
-    """
-    user_data_32: int
-    """
-    For your own reference, such as a place.
-    """
-    metadata: dict[str, Any] | None = None
-    """
-    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
-    """
-    metadata_withheld: str | None = None
-    """
-    Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read.
-    """
-    name: str | None = None
-    """
-    The account's name, if it has one.
-    """
-    aliases: list[str] | None = None
-    """
-    Further search terms, if it has any.
-    """
-    account_number: str | None = None
-    """
-    The number that it was given, if any.
-    """
-    overdraft_limit: U128 | None = None
-    """
-    How far its debits and holds may exceed its posted credits. Absent if it has no overdraft.
-    """
-    available_with_overdraft: SignedAmount | None = None
-    """
-    `available` plus `overdraft_limit`: what the account can still pay. Absent if it has no overdraft.
-    """
-
-
-class AccountPage(ResponseModel):
-    """
-    A page of accounts.
-    """
-
-    accounts: list[StoredAccount]
-    """
-    The accounts.
-    """
-    next_page: str | None = None
-    """
-    Pass this as `page` to get the next page. Absent on the last page.
-    """
-    has_more: bool | None = None
-    """
-    In a search: whether further accounts match.
-    """
-
-
-class AccountResult(ResponseModel):
-    """
-    The result of creating one account.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    result: str
-    """
-    The result code. `created` and `exists` both mean that the account exists as requested.
-    """
-    timestamp: U64
-    """
-    When the event was applied, in nanoseconds since 1970.
-    """
-    id: U128 | None = None
-    """
-    The id derived from the Idempotency-Key.
-    """
-
-
-class Balance(ResponseModel):
-    """
-    An account's totals at a point in time.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    account_id: U128
-    """
-    The account.
-    """
-    timestamp: U64
-    """
-    The timestamp of the account's last entry up to that time, or 0 if there is none.
-    """
-    debits_pending: U128
-    """
-    The total of pending debits, in minor units.
-    """
-    debits_posted: U128
-    """
-    The total of all posted debits, in minor units.
-    """
-    credits_pending: U128
-    """
-    The total of pending credits, in minor units.
-    """
-    credits_posted: U128
-    """
-    The total of all posted credits, in minor units.
-    """
-    balance: SignedAmount
-    """
-    The posted total of the normal side minus that of the other side, in minor units. It can be negative.
-    """
-    available: SignedAmount
-    """
-    The balance minus the holds that would reduce it.
-    """
-    normal_side: str
-    """
-    The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
-    """
-
-
-class TransferResult(ResponseModel):
-    """
-    The result of creating one transfer. `created` and `exists` include the totals of both accounts.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    result: str
-    """
-    The result code. `created` and `exists` both mean that the transfer was applied exactly once.
-    """
-    timestamp: U64
-    """
-    When the event was applied, in nanoseconds since 1970.
-    """
-    debit_account: Totals | None = None
-    credit_account: Totals | None = None
-    id: U128 | None = None
-    """
-    The assigned id, if the client did not choose one.
-    """
-    reason: str | None = None
-    """
-    With `id_already_failed`: the reason for the original failure, if known.
-    """
-    refused_by: str | None = None
-    """
-    `limit` or `compliance`, if such a control refused the transfer. The id is then used up.
-    """
-
-
-class CancelResult(ResponseModel):
-    """
-    The result of cancelling one scheduled transfer.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    id: U128
-    """
-    The transfer's id.
-    """
-    result: str
-    """
-    `cancelled`, `already_cancelled`, or the reason for the rejection.
-    """
-
-
-class Posting(RequestModel):
-    """
-    One debit or credit of a new transaction. It needs `account_id` or `account_number`. It needs `ledger` or `currency`, unless the transaction has a `currency`.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    side: Literal["debit", "credit"]
-    """
-    Whether the posting debits or credits the account.
-    """
-    amount: U128
-    """
-    In minor units; must be greater than 0.
-    """
-    account_id: U128 | None = None
-    """
-    The account.
-    """
-    account_number: str | None = None
-    """
-    The account's IBAN or other number, in place of `account_id`.
-    """
-    ledger: U32 | None = None
-    """
-    The account's ledger.
-    """
-    currency: str | None = None
-    """
-    The code of the ledger's currency, such as EUR, in place of `ledger`.
-    """
-
-
-class CreateTransaction(RequestModel):
-    """
-    A transaction between any number of accounts. Debits must equal credits in every ledger.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    postings: list[Posting]
-    """
-    The debits and credits.
-    """
-    code: U16
-    """
-    A user-defined transaction category; must not be 0.
-    """
-    id: U128 | None = None
-    """
-    Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
-    """
-    metadata: dict[str, Any] | None = None
-    """
-    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
-    """
-    reference: str | None = None
-    """
-    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
-    """
-    currency: str | None = None
-    """
-    The currency code for the postings that have neither `ledger` nor `currency`.
-    """
-    pending: bool | None = None
-    """
-    Whether to hold the amounts until the transaction is captured or voided.
-    """
-    timeout: U32 | None = None
-    """
-    With `pending`: seconds until the hold expires, or 0 for never.
-    """
-    accounting_date: str | None = None
-    """
-    The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`.
-    """
-    closing_entry: bool | None = None
-    """
-    Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`.
-    """
-    user_data_128: U128 | None = None
-    """
-    For your own reference, such as an order.
-    """
-    user_data_64: U64 | None = None
-    """
-    For your own reference, such as a time.
-    """
-    user_data_32: U32 | None = None
-    """
-    For your own reference, such as a place.
-    """
-
-
-class TransactionResult(ResponseModel):
-    """
-    The result of creating a transaction.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    result: str
-    """
-    `committed`, `already_committed`, or the reason why no money moved.
-    """
-    id: U128
-    """
-    The transaction's id.
-    """
-    transfers: list[TransferResult]
-    """
-    The transfers that the transaction was split into, in order.
-    """
-    failed_transfer: int | None = None
-    """
-    The zero-based index of the transfer that made the transaction fail.
-    """
-    hold_state: str | None = None
-    """
-    For a repeat of a held transaction: `open` if all of it is still held. Otherwise `partly_open`, `posted`, `voided`, `expired`, or `resolved` if you may not read which.
-    """
-
-
-class TransactionTotals(ResponseModel):
-    """
-    The sums of a transaction's transfers in one ledger, in minor units, as far as you may read its captures and refunds.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    ledger: int
-    """
-    The ledger's number.
-    """
-    held: U128
-    """
-    What is still reserved.
-    """
-    captured: U128
-    """
-    What was posted, at once or by a capture.
-    """
-    refunded: U128
-    """
-    How much of that was refunded.
-    """
-    refundable: U128
-    """
-    How much of that can still be refunded.
-    """
-
-
-class Problem(ResponseModel):
-    """
-    An error response (RFC 9457).
-    """
-
-    type: str
-    """
-    A URN that names the kind of problem.
-    """
-    title: str
-    """
-    A human-readable summary of the kind of problem.
-    """
-    status: int
-    """
-    The HTTP status.
-    """
-    code: str
-    """
-    A stable error code. Clients should match on this field.
-    """
-    detail: str
-    """
-    A human-readable explanation of this error.
-    """
-    outcome: str
-    """
-    `unknown` means that the request may have been applied. Retry it with the same ids or the same Idempotency-Key.
-    """
-    proposal: str | None = None
-    """
-    The number of the pending proposal that holds the request.
-    """
-    pointer: str | None = None
-    """
-    A JSON pointer to the invalid field (RFC 6901).
-    """
-    parameter: str | None = None
-    """
-    The invalid parameter.
-    """
-    header: str | None = None
-    """
-    The invalid header.
-    """
-    state: str | None = None
-    """
-    The transfer exists but is still scheduled.
-    """
-    not_before: str | None = None
-    """
-    The due time of that transfer, in nanoseconds since 1970.
-    """
-    result: str | None = None
-    """
-    For a refused or conflicting transfer: the result code, such as `exceeds_credits`.
-    """
-    refused_by: str | None = None
-    """
-    `limit` or `compliance`, if such a control refused the transfer. The id is then used up.
-    """
-    new_id_required: bool | None = None
-    """
-    Whether the transfer's id is used up, so that another attempt needs a new one.
-    """
-    forbidden: list[int] | None = None
-    """
-    The transfers of a batch that the policies deny. Absent if that could reveal a hidden record.
-    """
-    line: int | None = None
-    """
-    The 1-based line of the JSON syntax error.
-    """
-    column: int | None = None
-    """
-    The 1-based column of the JSON syntax error.
-    """
-    retry_after_ms: int | None = None
-    """
-    How many milliseconds to wait before retrying.
     """
 
 
@@ -1102,6 +580,345 @@ class SetOverdraft(RequestModel):
     """
 
 
+class AccountResult(ResponseModel):
+    """
+    The result of creating one account.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    result: str
+    """
+    The result code. `created` and `exists` both mean that the account exists as requested.
+    """
+    timestamp: U64
+    """
+    When the event was applied, in nanoseconds since 1970.
+    """
+    id: U128 | None = None
+    """
+    The id derived from the Idempotency-Key.
+    """
+
+
+class Totals(ResponseModel):
+    """
+    An account's four running totals.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    debits_pending: U128
+    """
+    The total of pending debits, in minor units.
+    """
+    debits_posted: U128
+    """
+    The total of all posted debits, in minor units.
+    """
+    credits_pending: U128
+    """
+    The total of pending credits, in minor units.
+    """
+    credits_posted: U128
+    """
+    The total of all posted credits, in minor units.
+    """
+
+
+class StoredAccount(ResponseModel):
+    """
+    The current state of an account.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    id: U128
+    """
+    The account's id.
+    """
+    debits_pending: U128
+    """
+    The total of pending debits, in minor units.
+    """
+    debits_posted: U128
+    """
+    The total of all posted debits, in minor units.
+    """
+    credits_pending: U128
+    """
+    The total of pending credits, in minor units.
+    """
+    credits_posted: U128
+    """
+    The total of all posted credits, in minor units.
+    """
+    balance: SignedAmount
+    """
+    The posted total of the account's normal side minus that of the other side, in minor units. It can be negative.
+    """
+    available: SignedAmount
+    """
+    The balance minus the holds that would reduce it.
+    """
+    normal_side: str
+    """
+    The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
+    """
+    user_data_128: U128
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: int
+    """
+    For your own reference, such as a place.
+    """
+    ledger: int
+    """
+    The account's ledger.
+    """
+    code: int
+    """
+    The account's code in the chart of accounts.
+    """
+    flags: list[str]
+    """
+    Flags that control the account's behaviour.
+    """
+    timestamp: U64
+    """
+    When the account was created, in nanoseconds since 1970.
+    """
+    overdraft_limit: U128 | None = None
+    """
+    How far its debits and holds may exceed its posted credits. Absent if it has no overdraft.
+    """
+    available_with_overdraft: SignedAmount | None = None
+    """
+    `available` plus `overdraft_limit`: what the account can still pay. Absent if it has no overdraft.
+    """
+    name: str | None = None
+    """
+    The account's name, if it has one.
+    """
+    aliases: list[str] | None = None
+    """
+    Further search terms, if it has any.
+    """
+    account_number: str | None = None
+    """
+    The number that it was given, if any.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+    metadata_withheld: str | None = None
+    """
+    Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read.
+    """
+
+
+class HoldStatus(ResponseModel):
+    """
+    What became of a hold.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    state: str
+    """
+    `open` while the amount is reserved.
+    """
+    expires_at: U128 | None = None
+    """
+    When the hold times out, or would have, in nanoseconds since 1970. Absent if it has no timeout.
+    """
+    resolved_at: U128 | None = None
+    """
+    When the hold was posted, voided or expired, in nanoseconds since 1970.
+    """
+    resolved_by: U128 | None = None
+    """
+    The id of the transfer that posted or voided the hold.
+    """
+    posted_amount: U128 | None = None
+    """
+    The part of the hold that was posted, in minor units. The rest was released, unless the hold was renewed.
+    """
+    renewed_by: U128 | None = None
+    """
+    The hold that continues this one after a capture with `final: false` or an adjustment.
+    """
+
+
+class RefundStatus(ResponseModel):
+    """
+    The refunds of a transfer, as far as you may read them.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    refunded: U128
+    """
+    The sum of the refunds, in minor units.
+    """
+    refundable: U128
+    """
+    How much more can be refunded, in minor units.
+    """
+    ids: list[U128]
+    """
+    The ids of up to 1,000 refunds, oldest first.
+    """
+
+
+class Party(ResponseModel):
+    """
+    Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
+    """
+
+    name: str | None = None
+    """
+    The name of the person or company.
+    """
+    account_number: str | None = None
+    """
+    An IBAN or another account number.
+    """
+    bank: str | None = None
+    """
+    The BIC or clearing system member id that the payment states.
+    """
+    town: str | None = None
+    """
+    The town of the address that the payment states.
+    """
+    country: str | None = None
+    """
+    The country of that address, as stated.
+    """
+
+
+class Balance(ResponseModel):
+    """
+    An account's totals at a point in time.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    account_id: U128
+    """
+    The account.
+    """
+    timestamp: U64
+    """
+    The timestamp of the account's last entry up to that time, or 0 if there is none.
+    """
+    debits_pending: U128
+    """
+    The total of pending debits, in minor units.
+    """
+    debits_posted: U128
+    """
+    The total of all posted debits, in minor units.
+    """
+    credits_pending: U128
+    """
+    The total of pending credits, in minor units.
+    """
+    credits_posted: U128
+    """
+    The total of all posted credits, in minor units.
+    """
+    balance: SignedAmount
+    """
+    The posted total of the account's normal side minus that of the other side, in minor units. It can be negative.
+    """
+    available: SignedAmount
+    """
+    The balance minus the holds that would reduce it.
+    """
+    normal_side: str
+    """
+    The side that increases the balance: `debit` if the account has the flag `credits_must_not_exceed_debits`, and otherwise `credit`.
+    """
+
+
+class Posting(RequestModel):
+    """
+    One debit or credit of a new transaction. It needs `account_id` or `account_number`. It needs `ledger` or `currency`, unless the transaction has a `currency`.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    side: Literal["debit", "credit"]
+    """
+    Whether the posting debits or credits the account.
+    """
+    amount: U128
+    """
+    In minor units; must be greater than 0.
+    """
+    account_id: U128 | None = None
+    """
+    The account.
+    """
+    account_number: str | None = None
+    """
+    The account's IBAN or other number, in place of `account_id`.
+    """
+    ledger: U32 | None = None
+    """
+    The account's ledger.
+    """
+    currency: str | None = None
+    """
+    The code of the ledger's currency, such as EUR, in place of `ledger`.
+    """
+
+
+class TransactionTotals(ResponseModel):
+    """
+    The sums of a transaction's transfers in one ledger, in minor units, as far as you may read its captures and refunds.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    ledger: int
+    """
+    The ledger's number.
+    """
+    held: U128
+    """
+    What is still reserved.
+    """
+    captured: U128
+    """
+    What was posted, at once or by a capture.
+    """
+    refunded: U128
+    """
+    How much of that was refunded.
+    """
+    refundable: U128
+    """
+    How much of that can still be refunded.
+    """
+
+
 class Booking(ResponseModel):
     """
     A transfer that the ledger has accepted.
@@ -1155,6 +972,24 @@ class PreviewedAccount(ResponseModel):
     available: SignedAmount
     """
     The balance minus the holds that would reduce it.
+    """
+
+
+class CancelResult(ResponseModel):
+    """
+    The result of cancelling one scheduled transfer.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    id: U128
+    """
+    The transfer's id.
+    """
+    result: str
+    """
+    `cancelled`, `already_cancelled`, or the reason for the rejection.
     """
 
 
@@ -1259,86 +1094,86 @@ class AccountOverdraft(ResponseModel):
     """
 
 
-class HoldStatus(ResponseModel):
+class Problem(ResponseModel):
     """
-    What became of a hold.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    state: str
-    """
-    `open` while the amount is reserved.
-    """
-    expires_at: U128 | None = None
-    """
-    When the hold times out, or would have, in nanoseconds since 1970. Absent if it has no timeout.
-    """
-    resolved_at: U128 | None = None
-    """
-    When the hold was posted, voided or expired, in nanoseconds since 1970.
-    """
-    resolved_by: U128 | None = None
-    """
-    The id of the transfer that posted or voided the hold.
-    """
-    posted_amount: U128 | None = None
-    """
-    The part of the hold that was posted, in minor units. The rest was released, unless the hold was renewed.
-    """
-    renewed_by: U128 | None = None
-    """
-    The hold that continues this one after a capture with `final: false` or an adjustment.
+    An error response (RFC 9457).
     """
 
-
-class RefundStatus(ResponseModel):
+    type: str
     """
-    The refunds of a transfer, as far as you may read them.
+    A URN that names the kind of problem.
     """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    refunded: U128
+    title: str
     """
-    The sum of the refunds, in minor units.
+    A human-readable summary of the kind of problem.
     """
-    refundable: U128
+    status: int
     """
-    How much more can be refunded, in minor units.
+    The HTTP status.
     """
-    ids: list[U128]
+    code: str
     """
-    The ids of up to 1,000 refunds, oldest first.
+    A stable error code. Clients should match on this field.
     """
-
-
-class Party(ResponseModel):
+    detail: str
     """
-    Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
+    A human-readable explanation of this error.
     """
-
-    name: str | None = None
+    outcome: str
     """
-    The name of the person or company.
+    `unknown` means that the request may have been applied. Retry it with the same ids or the same Idempotency-Key.
     """
-    account_number: str | None = None
+    pointer: str | None = None
     """
-    An IBAN or another account number.
+    A JSON pointer to the invalid field (RFC 6901).
     """
-    bank: str | None = None
+    parameter: str | None = None
     """
-    The BIC or clearing system member id that the payment states.
+    The invalid parameter.
     """
-    town: str | None = None
+    header: str | None = None
     """
-    The town of the address that the payment states.
+    The invalid header.
     """
-    country: str | None = None
+    line: int | None = None
     """
-    The country of that address, as stated.
+    The 1-based line of the JSON syntax error.
+    """
+    column: int | None = None
+    """
+    The 1-based column of the JSON syntax error.
+    """
+    retry_after_ms: int | None = None
+    """
+    How many milliseconds to wait before retrying.
+    """
+    state: str | None = None
+    """
+    The transfer exists but is still scheduled.
+    """
+    not_before: str | None = None
+    """
+    The due time of that transfer, in nanoseconds since 1970.
+    """
+    result: str | None = None
+    """
+    For a refused or conflicting transfer: the result code, such as `exceeds_credits`.
+    """
+    refused_by: str | None = None
+    """
+    `limit` or `compliance`, if such a control refused the transfer. The id is then used up.
+    """
+    new_id_required: bool | None = None
+    """
+    Whether the transfer's id is used up, so that another attempt needs a new one.
+    """
+    proposal: str | None = None
+    """
+    The number of the pending proposal that holds the request.
+    """
+    forbidden: list[int] | None = None
+    """
+    The transfers of a batch that the policies deny. Absent if that could reveal a hidden record.
     """
 
 
@@ -1368,6 +1203,120 @@ class StoredPosting(ResponseModel):
     """
 
 
+class CreateAccounts(RequestModel):
+    """
+    Accounts to be created, in order.
+    """
+
+    accounts: list[NewAccount]
+    """
+    The accounts.
+    """
+
+
+class CreateTransfers(RequestModel):
+    """
+    Transfers to be created, in order.
+    """
+
+    transfers: list[NewTransfer]
+    """
+    The transfers.
+    """
+
+
+class CreateTransaction(RequestModel):
+    """
+    A transaction between any number of accounts. Debits must equal credits in every ledger.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    code: U16
+    """
+    A user-defined transaction category; must not be 0.
+    """
+    postings: list[Posting]
+    """
+    The debits and credits.
+    """
+    id: U128 | None = None
+    """
+    Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
+    """
+    currency: str | None = None
+    """
+    The currency code for the postings that have neither `ledger` nor `currency`.
+    """
+    user_data_128: U128 | None = None
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64 | None = None
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: U32 | None = None
+    """
+    For your own reference, such as a place.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+    reference: str | None = None
+    """
+    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+    """
+    pending: bool | None = None
+    """
+    Whether to hold the amounts until the transaction is captured or voided.
+    """
+    timeout: U32 | None = None
+    """
+    With `pending`: seconds until the hold expires, or 0 for never.
+    """
+    accounting_date: str | None = None
+    """
+    The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`.
+    """
+    closing_entry: bool | None = None
+    """
+    Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`.
+    """
+
+
+class RefundTransaction(RequestModel):
+    """
+    A refund of a transaction. Give at most one of `amount`, `accounts` and `transfers`, or none to refund all that remains.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    id: U128 | None = None
+    """
+    The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
+    """
+    amount: U128 | None = None
+    """
+    In minor units. It is divided among the transfers in proportion to what remains of them.
+    """
+    accounts: list[AccountAmount] | None = None
+    """
+    Only the listed accounts pay back.
+    """
+    transfers: list[TransferAmount] | None = None
+    """
+    Only the listed transfers are refunded.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes. Stored encrypted.
+    """
+
+
 class AccountResults(ResponseModel):
     """
     The results of creating accounts.
@@ -1376,6 +1325,93 @@ class AccountResults(ResponseModel):
     results: list[AccountResult]
     """
     One for each account, in order.
+    """
+
+
+class TransferResult(ResponseModel):
+    """
+    The result of creating one transfer. `created` and `exists` include the totals of both accounts.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    result: str
+    """
+    The result code. `created` and `exists` both mean that the transfer was applied exactly once.
+    """
+    timestamp: U64
+    """
+    When the event was applied, in nanoseconds since 1970.
+    """
+    id: U128 | None = None
+    """
+    The assigned id, if the client did not choose one.
+    """
+    debit_account: Totals | None = None
+    """
+    The debit account's totals afterwards, unless a policy hides them.
+    """
+    credit_account: Totals | None = None
+    """
+    The credit account's totals afterwards, unless a policy hides them.
+    """
+    reason: str | None = None
+    """
+    With `id_already_failed`: the reason for the original failure, if known.
+    """
+    refused_by: str | None = None
+    """
+    `limit` or `compliance`, if such a control refused the transfer. The id is then used up.
+    """
+
+
+class TransactionResult(ResponseModel):
+    """
+    The result of creating a transaction.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    result: str
+    """
+    `committed`, `already_committed`, or the reason why no money moved.
+    """
+    id: U128
+    """
+    The transaction's id.
+    """
+    transfers: list[TransferResult]
+    """
+    The transfers that the transaction was split into, in order.
+    """
+    failed_transfer: int | None = None
+    """
+    The zero-based index of the transfer that made the transaction fail.
+    """
+    hold_state: str | None = None
+    """
+    For a repeat of a held transaction: `open` if all of it is still held. Otherwise `partly_open`, `posted`, `voided`, `expired`, or `resolved` if you may not read which.
+    """
+
+
+class AccountPage(ResponseModel):
+    """
+    A page of accounts.
+    """
+
+    accounts: list[StoredAccount]
+    """
+    The accounts.
+    """
+    has_more: bool | None = None
+    """
+    In a search: whether further accounts match.
+    """
+    next_page: str | None = None
+    """
+    Pass this as `page` to get the next page. Absent on the last page.
     """
 
 
@@ -1411,6 +1447,18 @@ class StoredTransfer(ResponseModel):
     """
     The hold that this transfer posted or voided, or 0 for none.
     """
+    user_data_128: U128
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: int
+    """
+    For your own reference, such as a place.
+    """
     timeout: int
     """
     Seconds until a hold expires, or 0 for never.
@@ -1431,20 +1479,14 @@ class StoredTransfer(ResponseModel):
     """
     When the event was applied, in nanoseconds since 1970.
     """
-    user_data_128: U128
-    """
-    For your own reference, such as an order.
-    """
-    user_data_64: U64
-    """
-    For your own reference, such as a time.
-    """
-    user_data_32: int
-    """
-    For your own reference, such as a place.
-    """
     debit_account: Totals | None = None
+    """
+    The debit account's totals afterwards, unless a policy hides them.
+    """
     credit_account: Totals | None = None
+    """
+    The credit account's totals afterwards, unless a policy hides them.
+    """
     metadata: dict[str, Any] | None = None
     """
     Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
@@ -1455,6 +1497,14 @@ class StoredTransfer(ResponseModel):
     """
     hold: HoldStatus | None = None
     refunds: RefundStatus | None = None
+    leg_ids: list[str] | None = None
+    """
+    Only from `getTransfer`: the transfers of its linked chain, if you may read several.
+    """
+    transaction_id: U128 | None = None
+    """
+    The transaction of which it is a leg. Absent if that was booked before rules version 9.
+    """
     refund_of: U128 | None = None
     """
     The transfer that this one refunds.
@@ -1462,14 +1512,6 @@ class StoredTransfer(ResponseModel):
     renewal_of: U128 | None = None
     """
     For a hold that continues another after a capture with `final: false` or an adjustment: the first hold.
-    """
-    transaction_id: U128 | None = None
-    """
-    The transaction of which it is a leg. Absent if that was booked before rules version 9.
-    """
-    leg_ids: list[str] | None = None
-    """
-    Only from `getTransfer`: the transfers of its linked chain, if you may read several.
     """
     reference: str | None = None
     """
@@ -1489,6 +1531,10 @@ class StoredTransfer(ResponseModel):
     """
     True if what it inherits is missing, because another shard could not be reached.
     """
+    pooled: bool | None = None
+    """
+    True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states.
+    """
     accounting_date: str | None = None
     """
     The day that it states for the financial reports, such as 2026-11-30.
@@ -1496,51 +1542,6 @@ class StoredTransfer(ResponseModel):
     closing_entry: bool | None = None
     """
     True if it is marked as closing a year.
-    """
-    pooled: bool | None = None
-    """
-    True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states.
-    """
-
-
-class TransferPage(ResponseModel):
-    """
-    A page of transfers.
-    """
-
-    transfers: list[StoredTransfer]
-    """
-    The transfers.
-    """
-    next_page: str | None = None
-    """
-    Pass this as `page` to get the next page. Absent on the last page.
-    """
-    scheduled: list[str] | None = None
-    """
-    In a lookup: the ids that are omitted because their transfers are still scheduled.
-    """
-
-
-class TransferResults(ResponseModel):
-    """
-    The results of creating transfers.
-    """
-
-    results: list[TransferResult]
-    """
-    One for each transfer, in order.
-    """
-
-
-class CancelResults(ResponseModel):
-    """
-    The results of cancelling transfers.
-    """
-
-    results: list[CancelResult]
-    """
-    One for each id, in order.
     """
 
 
@@ -1564,14 +1565,6 @@ class StoredTransaction(ResponseModel):
     """
     The user-defined transaction category.
     """
-    postings: list[StoredPosting]
-    """
-    The debits and credits, summed by account and side. A capture omits what it only released or kept.
-    """
-    transfers: list[StoredTransfer]
-    """
-    The transfers that the transaction was split into, in order.
-    """
     user_data_128: U128
     """
     For your own reference, such as an order.
@@ -1583,6 +1576,14 @@ class StoredTransaction(ResponseModel):
     user_data_32: int
     """
     For your own reference, such as a place.
+    """
+    postings: list[StoredPosting]
+    """
+    The debits and credits, summed by account and side. A capture omits what it only released or kept.
+    """
+    transfers: list[StoredTransfer]
+    """
+    The transfers that the transaction was split into, in order.
     """
     state: str | None = None
     """
@@ -1599,74 +1600,6 @@ class StoredTransaction(ResponseModel):
     metadata_withheld: str | None = None
     """
     Why stored metadata is missing: `erased`, or `key_unavailable` if the key store cannot be read.
-    """
-
-
-class TransactionUpdate(ResponseModel):
-    """
-    A transaction directly after a change.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    id: U128
-    """
-    The id of the transaction that was booked or held.
-    """
-    code: int
-    """
-    The user-defined transaction category.
-    """
-    state: str
-    """
-    `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
-    """
-    totals: list[TransactionTotals]
-    """
-    What has become of its amounts, for each ledger.
-    """
-    postings: list[StoredPosting]
-    """
-    The debits and credits, as they were first booked or held.
-    """
-    reference: str | None = None
-    """
-    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
-    """
-    metadata: dict[str, Any] | None = None
-    """
-    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
-    """
-
-
-class RefundTransaction(RequestModel):
-    """
-    A refund of a transaction. Give at most one of `amount`, `accounts` and `transfers`, or none to refund all that remains.
-    """
-
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    id: U128 | None = None
-    """
-    The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
-    """
-    amount: U128 | None = None
-    """
-    In minor units. It is divided among the transfers in proportion to what remains of them.
-    """
-    accounts: list[AccountAmount] | None = None
-    """
-    Only the listed accounts pay back.
-    """
-    transfers: list[TransferAmount] | None = None
-    """
-    Only the listed transfers are refunded.
-    """
-    metadata: dict[str, Any] | None = None
-    """
-    Any JSON object of at most 4096 bytes. Stored encrypted.
     """
 
 
@@ -1742,69 +1675,14 @@ class PaymentPage(ResponseModel):
     """
 
 
-class EventData(ResponseModel):
+class CancelResults(ResponseModel):
     """
-    The subject of an event. Its type determines the fields.
+    The results of cancelling transfers.
     """
 
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    transfer: StoredTransfer | None = None
+    results: list[CancelResult]
     """
-    The transfer or expiry, with the totals of its accounts after it.
-    """
-    transaction: TransactionUpdate | None = None
-    """
-    The whole transaction after the change.
-    """
-    transfer_id: U128 | None = None
-    """
-    The scheduled transfer that failed.
-    """
-    debit_account_id: U128 | None = None
-    """
-    The account that the failed transfer would have debited.
-    """
-    credit_account_id: U128 | None = None
-    """
-    The account that it would have credited.
-    """
-    amount: U128 | None = None
-    """
-    Its amount, in minor units.
-    """
-    ledger: int | None = None
-    """
-    Its ledger.
-    """
-    reference: str | None = None
-    """
-    Its reference.
-    """
-    result: str | None = None
-    """
-    Why it failed, such as `exceeds_credits`.
-    """
-    proposal_id: U128 | None = None
-    """
-    The proposal's number. In `proposal.created`, it is absent once 1,000 later proposals have finished.
-    """
-    import_id: U128 | None = None
-    """
-    The id of the upload's receipt.
-    """
-    status: str | None = None
-    """
-    How the upload ended: `complete`, `failed` or `interrupted`.
-    """
-    counts: dict[str, int] | None = None
-    """
-    The number of its payments with each outcome, such as `paid` or `refused`.
-    """
-    gap: HistoryGap | None = None
-    """
-    The period whose history is lost.
+    One for each id, in order.
     """
 
 
@@ -1885,6 +1763,140 @@ class Placement(ResponseModel):
     shards: list[ShardPlacement]
     """
     Ordered by number. A ledger without added shards has shard 0.
+    """
+
+
+class TransactionUpdate(ResponseModel):
+    """
+    A transaction directly after a change.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    id: U128
+    """
+    The id of the transaction that was booked or held.
+    """
+    code: int
+    """
+    The user-defined transaction category.
+    """
+    state: str
+    """
+    `held` while any transfer is reserved. `refunded` once all that was posted has been refunded.
+    """
+    totals: list[TransactionTotals]
+    """
+    What has become of its amounts, for each ledger.
+    """
+    postings: list[StoredPosting]
+    """
+    The debits and credits, as they were first booked or held.
+    """
+    reference: str | None = None
+    """
+    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+
+
+class TransferResults(ResponseModel):
+    """
+    The results of creating transfers.
+    """
+
+    results: list[TransferResult]
+    """
+    One for each transfer, in order.
+    """
+
+
+class TransferPage(ResponseModel):
+    """
+    A page of transfers.
+    """
+
+    transfers: list[StoredTransfer]
+    """
+    The transfers.
+    """
+    scheduled: list[str] | None = None
+    """
+    In a lookup: the ids that are omitted because their transfers are still scheduled.
+    """
+    next_page: str | None = None
+    """
+    Pass this as `page` to get the next page. Absent on the last page.
+    """
+
+
+class EventData(ResponseModel):
+    """
+    The subject of an event. Its type determines the fields.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    transfer: StoredTransfer | None = None
+    """
+    The transfer or expiry, with the totals of its accounts after it.
+    """
+    transaction: TransactionUpdate | None = None
+    """
+    The whole transaction after the change.
+    """
+    transfer_id: U128 | None = None
+    """
+    The scheduled transfer that failed.
+    """
+    debit_account_id: U128 | None = None
+    """
+    The account that the failed transfer would have debited.
+    """
+    credit_account_id: U128 | None = None
+    """
+    The account that it would have credited.
+    """
+    amount: U128 | None = None
+    """
+    Its amount, in minor units.
+    """
+    ledger: int | None = None
+    """
+    Its ledger.
+    """
+    reference: str | None = None
+    """
+    Its reference.
+    """
+    result: str | None = None
+    """
+    Why it failed, such as `exceeds_credits`.
+    """
+    proposal_id: U128 | None = None
+    """
+    The proposal's number. In `proposal.created`, it is absent once 1,000 later proposals have finished.
+    """
+    import_id: U128 | None = None
+    """
+    The id of the upload's receipt.
+    """
+    status: str | None = None
+    """
+    How the upload ended: `complete`, `failed` or `interrupted`.
+    """
+    counts: dict[str, int] | None = None
+    """
+    The number of its payments with each outcome, such as `paid` or `refused`.
+    """
+    gap: HistoryGap | None = None
+    """
+    The period whose history is lost.
     """
 
 

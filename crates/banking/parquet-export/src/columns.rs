@@ -76,7 +76,7 @@ impl Record {
         Self {
             timestamp_ns: transfer.timestamp.0,
             id: transfer.id.0,
-            kind: projection::kind_name(row),
+            kind: sql_projection::kind_name(row),
             debit_account_id: transfer.debit_account_id.0,
             credit_account_id: transfer.credit_account_id.0,
             amount: transfer.amount.0,

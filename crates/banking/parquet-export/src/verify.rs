@@ -8,7 +8,7 @@ use crate::manifest::{Entry, Series, is_visible};
 use crate::{ExportError, Objects, Result, Table};
 use journal::{BlockReader, Results};
 use ledger::{Height, RowKind, TimestampNs};
-use projection::Replica;
+use sql_projection::Replica;
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use storage::hex;
 

@@ -1,11 +1,12 @@
 //! Fuzzing entry points. They must return without panicking for any input.
 
-use crate::{Mapping, demo};
+use crate::demo;
+use crate::model::Mapping;
 
 /// Parses the bytes as pain.001 and plans the payments, discarding the result.
 pub fn fuzz_pain001(bytes: &[u8]) {
-    if let (Ok(file), Ok(mapping)) = (crate::read_pain001(bytes, &mut |_| ()), demo_mapping()) {
-        crate::plan::plan_everything(&mapping, &file);
+    if let (Ok(file), Ok(mapping)) = (crate::readers::read_pain001(bytes, &mut |_| ()), demo_mapping()) {
+        crate::planning::plan::plan_everything(&mapping, &file);
     }
 }
 
@@ -14,12 +15,13 @@ pub fn fuzz_csv(bytes: &[u8]) {
     const ALTERNATIVE_OPTIONS: &str = "[csv]\nencoding = 'windows-1251'\ndecimal_comma = true\nthousands_separator = '.'\n\
                           date_order = 'dmy'\ncolumns.amount = ['Betrag']\n";
     let text = String::from_utf8_lossy(bytes);
-    let _ = crate::accounting_files::read_journal(&format!("entry,date,account,debit,credit\n{text}"));
-    let _ = crate::accounting_files::read_chart(&format!("code,name,type,opposite_code\n{text}"));
+    let _ =
+        crate::readers::accounting_files::read_journal(&format!("entry,date,account,debit,credit\n{text}"));
+    let _ = crate::readers::accounting_files::read_chart(&format!("code,name,type,opposite_code\n{text}"));
     let alternative = Mapping::parse(&format!("{}\n{ALTERNATIVE_OPTIONS}", demo::MAPPING_TOML), "demo");
     for mapping in [demo_mapping(), alternative].into_iter().flatten() {
-        if let Ok(file) = crate::read_csv(bytes, &mapping, &mut |_| ()) {
-            crate::plan::plan_everything(&mapping, &file);
+        if let Ok(file) = crate::readers::read_csv(bytes, &mapping, &mut |_| ()) {
+            crate::planning::plan::plan_everything(&mapping, &file);
         }
     }
 }
@@ -27,7 +29,7 @@ pub fn fuzz_csv(bytes: &[u8]) {
 /// Detects the file type and walks the file twice. Both walks must give the same result.
 pub fn fuzz_payments(bytes: &[u8]) {
     let Ok(mapping) = demo_mapping() else { return };
-    if let Ok(mut file) = crate::open_payments_from_bytes(bytes.to_vec(), &mapping) {
+    if let Ok(mut file) = crate::readers::open_payments_from_bytes(bytes.to_vec(), &mapping) {
         let mut walk = || file.walk(&mut |_| Ok(())).map_err(|error| error.to_string());
         assert_eq!(walk(), walk(), "two walks differ");
     }
@@ -40,6 +42,6 @@ pub fn fuzz_mapping(bytes: &[u8]) {
     }
 }
 
-fn demo_mapping() -> Result<Mapping, crate::PaymentsError> {
+fn demo_mapping() -> Result<Mapping, crate::model::PaymentsError> {
     Mapping::parse(demo::MAPPING_TOML, "demo")
 }

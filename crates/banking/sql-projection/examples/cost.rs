@@ -6,13 +6,15 @@
 //! With `catch-up [TRANSFERS] [ACCOUNTS] [retention]`, it writes the journal first, at 100,000 transfers per second of ledger
 //! time. It then projects that journal row by row and by whole partitions of 40 seconds, and prints the cost of each.
 
+extern crate projection as sql_projection;
+
 use harness::postgres::{Options, SUPERUSER, Servers};
 use journal::{Draft, Journal, LocalJournal, LocalOptions, Term, WriterId};
 use ledger::{
     Account, AccountId, ActorId, Amount, Code, Command, CommandBody, Events, Ledger, LedgerId, NoArchive,
     Outcome, TimestampNs, Transfer, TransferId,
 };
-use projection::{
+use sql_projection::{
     BlockSource, ConnectOptions, Metrics, Projector, ProjectorOptions, ReaderSource, Secret, migrate, run,
 };
 use std::sync::Arc;
@@ -48,6 +50,7 @@ fn main() {
 fn start_server(partition_s: Option<u64>) -> (Servers, ConnectOptions) {
     let servers = Servers::start(&Options {
         standbys: 0,
+        is_lean: false,
         wal_segment_mib: 16,
         settings: [
             "shared_buffers = 512MB",

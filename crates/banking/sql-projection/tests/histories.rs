@@ -3,11 +3,11 @@
 use crate::common;
 
 use common::{DATABASE, Fixture, RandomHistory, SEPARATE};
-use projection::CheckResult;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use sql_projection::CheckResult;
 
-fn check(projector: &mut projection::Projector) -> CheckResult {
+fn check(projector: &mut sql_projection::Projector) -> CheckResult {
     std::iter::repeat_with(|| projector.check(300).unwrap())
         .flatten()
         .next()
@@ -174,7 +174,7 @@ fn retention_removes_only_old_transfers_and_keeps_the_check_true() {
 
     fixture.sql("update ledger.opening_balances set debits_posted = 1");
     assert_ne!(check(&mut catch_up(DATABASE, &history)), CheckResult::Equal);
-    projection::reset(&fixture.user_options(DATABASE, "projection")).unwrap();
+    sql_projection::reset(&fixture.user_options(DATABASE, "projection")).unwrap();
     assert_eq!(check(&mut catch_up(DATABASE, &history)), CheckResult::Equal);
     fixture.assert_tables_match(DATABASE, &history.drafts.expected, "after a rebuild");
 }

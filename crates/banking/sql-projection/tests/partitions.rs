@@ -2,7 +2,7 @@
 
 use crate::common::{DATABASE, Fixture, RandomHistory, SEPARATE};
 use journal::Journal as _;
-use projection::{BlockSource, CheckResult, ProjectorOptions, ReaderSource};
+use sql_projection::{BlockSource, CheckResult, ProjectorOptions, ReaderSource};
 use std::time::Duration;
 
 /// Everything that defines the partitions, and any table that is not one.
@@ -59,11 +59,11 @@ fn a_schema_without_the_staging_functions_is_filled_row_by_row_until_it_is_migra
         SEPARATE,
         "drop function ledger.stage_partition, ledger.attach_partition",
     );
-    assert!(!projection::is_migrated(&admin).unwrap());
+    assert!(!sql_projection::is_migrated(&admin).unwrap());
     catch_up(&fixture, SEPARATE, &history);
     fixture.assert_tables_match(SEPARATE, &history.drafts.expected, "before the migration");
-    projection::migrate(&admin, None).unwrap();
-    assert!(projection::is_migrated(&admin).unwrap());
+    sql_projection::migrate(&admin, None).unwrap();
+    assert!(sql_projection::is_migrated(&admin).unwrap());
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_load_that_is_stopped_or_disconnected_at_any_point_leaves_whole_steps() {
     let disconnect_sql = "select pg_terminate_backend(pid, 10000) from pg_stat_activity where application_name = 'shanraq projection'";
     let mut interrupted_loads = 0;
     for stop_at in 1.. {
-        let (mut calls, metrics) = (0, std::sync::Arc::<projection::Metrics>::default());
+        let (mut calls, metrics) = (0, std::sync::Arc::<sql_projection::Metrics>::default());
         let wait = |_| {
             calls += 1;
             assert_eq!(fixture.sql_in(SEPARATE, is_whole_sql), "t");
@@ -102,8 +102,8 @@ fn a_load_that_is_stopped_or_disconnected_at_any_point_leaves_whole_steps() {
             calls < stop_at
         };
         let source = || Ok(Box::new(ReaderSource(reader.clone())) as Box<dyn BlockSource>);
-        projection::run(source, &target, &options, &metrics, wait, |_| {}).unwrap();
-        if projection::position(&target).unwrap().hash == history.head_hash() {
+        sql_projection::run(source, &target, &options, &metrics, wait, |_| {}).unwrap();
+        if sql_projection::position(&target).unwrap().hash == history.head_hash() {
             break;
         }
     }
@@ -123,9 +123,9 @@ fn a_run_reports_expired_rows_until_their_partitions_are_dropped() {
     };
     let (reader, is_done) = (history.journal.reader(), std::cell::Cell::new(false));
     let source = || Ok(Box::new(ReaderSource(reader.clone())) as Box<dyn BlockSource>);
-    let on_step = |it: &projection::StepResult| is_done.set(it.is_caught_up() && !it.has_expired_rows);
+    let on_step = |it: &sql_projection::StepResult| is_done.set(it.is_caught_up() && !it.has_expired_rows);
     let target = fixture.user_options(SEPARATE, "projection");
-    projection::run(
+    sql_projection::run(
         source,
         &target,
         &options,
@@ -212,7 +212,7 @@ fn loading_pruning_and_the_rebuild_after_a_restore_survive_a_lost_connection_at_
         found != expected
     };
     let source = || Ok(Box::new(ReaderSource(restored.journal.reader())) as Box<dyn BlockSource>);
-    projection::run(source, &target, &options, &Default::default(), wait, |_| {}).unwrap();
+    sql_projection::run(source, &target, &options, &Default::default(), wait, |_| {}).unwrap();
     let check = fixture
         .open_projector(SEPARATE, &restored)
         .check(1_000_000)

@@ -8,7 +8,7 @@ use harness::postgres::Options;
 use journal::{Journal, ShardId, Term, WriterId};
 use journal_postgres::{ConnectOptions, Durability, Password, PostgresJournal, PostgresOptions};
 use ledger::TimestampNs;
-use projection::{BlockSource, PostgresSource, Projector, ProjectorOptions, WalStatus};
+use sql_projection::{BlockSource, PostgresSource, Projector, ProjectorOptions, WalStatus};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -5,12 +5,12 @@ use crate::common;
 use common::{DATABASE, Fixture, RandomHistory, keys};
 use harness::postgres::{Options, StopMode};
 use journal::{Journal, LocalJournal, LocalOptions};
-use projection::{
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use sql_projection::{
     Metrics, Position, ProjectionError, Projector, ProjectorOptions, ReaderSource, position, rebuild, reset,
     run,
 };
-use rand::rngs::StdRng;
-use rand::{RngExt, SeedableRng};
 use std::cell::Cell;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -85,12 +85,12 @@ fn standby_projector_takes_over_when_the_active_one_stops() {
     let metrics = [Arc::new(Metrics::default()), Arc::new(Metrics::default())];
     let run_projector = |number: usize| {
         let source =
-            || Ok(Box::new(ReaderSource(journal_reader.clone())) as Box<dyn projection::BlockSource>);
+            || Ok(Box::new(ReaderSource(journal_reader.clone())) as Box<dyn sql_projection::BlockSource>);
         let wait = |time: Duration| {
             std::thread::sleep(time.min(Duration::from_millis(20)));
             !stopped[number].load(Ordering::SeqCst)
         };
-        let on_step = |_: &projection::StepResult| {
+        let on_step = |_: &sql_projection::StepResult| {
             steps[number].fetch_add(1, Ordering::SeqCst);
         };
         run(source, &target, &options, &metrics[number], wait, on_step).unwrap();
@@ -191,7 +191,8 @@ fn reset_under_a_running_projector_ends_with_complete_tables() {
     };
     let mut remaining_resets = 2;
     let is_caught_up = Cell::new(false);
-    let source = || Ok(Box::new(ReaderSource(journal_reader.clone())) as Box<dyn projection::BlockSource>);
+    let source =
+        || Ok(Box::new(ReaderSource(journal_reader.clone())) as Box<dyn sql_projection::BlockSource>);
     run(
         source,
         &target,
@@ -227,7 +228,8 @@ fn rebuild_finishes_although_the_journal_keeps_growing() {
         .unwrap();
     let target = fixture.user_options(DATABASE, "projection");
     let journal_reader = history.journal.reader();
-    let source = || Ok(Box::new(ReaderSource(journal_reader.clone())) as Box<dyn projection::BlockSource>);
+    let source =
+        || Ok(Box::new(ReaderSource(journal_reader.clone())) as Box<dyn sql_projection::BlockSource>);
     let options = ProjectorOptions {
         interval: Duration::from_millis(1),
         step_rows_max: 20,
@@ -262,7 +264,7 @@ fn rebuild_finishes_when_another_projector_fills_the_tables() {
     let mut journal_reader = Some(history.journal.reader());
     let source = || match journal_reader.take() {
         Some(journal_reader) => {
-            Ok(Box::new(ReaderSource(journal_reader)) as Box<dyn projection::BlockSource>)
+            Ok(Box::new(ReaderSource(journal_reader)) as Box<dyn sql_projection::BlockSource>)
         }
         None => Err(ProjectionError::Unresponsive {
             server: "the journal's".to_owned(),
@@ -380,10 +382,10 @@ fn subprocess_projection() {
     };
     let (directory, port) = arguments.rsplit_once(' ').unwrap();
     let journal = reopen(Path::new(directory));
-    let target = projection::ConnectOptions {
+    let target = sql_projection::ConnectOptions {
         database: DATABASE.to_owned(),
-        password: Some(projection::Secret::new(common::TEST_PASSWORD)),
-        ..projection::ConnectOptions::new("127.0.0.1", port.parse().unwrap(), "test_projection")
+        password: Some(sql_projection::Secret::new(common::TEST_PASSWORD)),
+        ..sql_projection::ConnectOptions::new("127.0.0.1", port.parse().unwrap(), "test_projection")
     };
     let source = Box::new(ReaderSource(journal.reader()));
     let mut projector =
@@ -481,7 +483,7 @@ fn a_second_region_and_another_ledger_leave_the_tables_as_they_are() {
     other_ledger.append_blocks(30);
     let target = fixture.user_options(DATABASE, "projection");
     let source = |history: &RandomHistory| {
-        Box::new(ReaderSource(history.journal.reader())) as Box<dyn projection::BlockSource>
+        Box::new(ReaderSource(history.journal.reader())) as Box<dyn sql_projection::BlockSource>
     };
     let [east, west] = ["east", "west"].map(|region| ProjectorOptions {
         region: Some(region.to_owned()),

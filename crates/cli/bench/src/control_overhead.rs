@@ -2,13 +2,13 @@
 //! that noise affects both equally.
 
 use super::{BenchArgs, BenchReport, workloads};
+use crate::rounds::{Figure, alternate};
 use crate::target::ServerEndpoint;
-use crate::tls_overhead::median;
 use crate::traffic;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::ValueEnum;
+use cli_client::admin_client::AdminClient;
 use connect::grpc::Channel;
-use remote::admin_client::AdminClient;
 use serde_json::json;
 use std::time::{Duration, Instant};
 use wire::v1::ledger_client::LedgerClient;
@@ -109,30 +109,21 @@ pub async fn compare(args: &BenchArgs) -> Result<BenchReport> {
         "--address: privacy cannot be turned off again, so use off and on with a new ledger each"
     );
     let (mut off, mut on) = (args.clone(), args.clone());
-    let [without_name, with_name] = if args.limits == Some(LimitMode::Turns) {
+    let names = if args.limits == Some(LimitMode::Turns) {
         (off.limits, on.limits) = (None, Some(LimitMode::On));
-        ["unlimited", "limited"]
+        [
+            "unlimited_transfers_per_second",
+            "limited_transfers_per_second",
+            "limited_over_unlimited",
+        ]
     } else {
         (off.privacy, on.privacy) = (Some(PrivacyMode::Off), Some(PrivacyMode::On));
-        ["privacy_off", "privacy_on"]
+        [
+            "privacy_off_transfers_per_second",
+            "privacy_on_transfers_per_second",
+            "privacy_on_over_privacy_off",
+        ]
     };
-    let (mut off_runs, mut on_runs) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        off_runs.push(workloads::run(&off).await?);
-        on_runs.push(workloads::run(&on).await?);
-    }
-    let [without, with] = [&off_runs, &on_runs]
-        .map(|reports| median(reports.iter().map(|it| it.transfers_per_second).collect()));
-    let errors = off_runs.iter().chain(&on_runs).map(|report| report.errors).sum();
-    let mut report = on_runs.pop().context("no benchmark round ran")?;
-    (report.errors, report.command) = (errors, workloads::command_to_repeat(args));
-    report.extra.extend([
-        (format!("{without_name}_transfers_per_second"), without.into()),
-        (format!("{with_name}_transfers_per_second"), with.into()),
-        (
-            format!("{with_name}_over_{without_name}"),
-            (with / without).into(),
-        ),
-    ]);
-    Ok(report)
+    let throughput: Figure = (|it| it.transfers_per_second, names);
+    alternate(args, [off, on], ROUNDS, &[throughput]).await
 }

@@ -4,10 +4,10 @@
 //! isolates the effect of sharing a ledger.
 
 use super::stream::{self, ClosedLoop, LoadResult, OpenLoop};
-use super::tls_overhead::median;
 use super::traffic::{ACCOUNT_COUNT, AccountDistribution, IdOrder, TrafficGenerator};
 use super::workloads::{Bench, create_accounts};
 use super::{BenchArgs, BenchReport, TlsMode};
+use crate::rounds::median;
 use crate::target::{BenchServer, ServerEndpoint};
 use anyhow::{Context, Result, ensure};
 use connect::{Secret, Token};

@@ -3,11 +3,10 @@
 //! The floor server appends each request and its response to a file with group commit, and then responds. It has no
 //! ledger. A low-priority thread raises its CPU use to the node's, because a busy machine stalls more than an idle one.
 
-use crate::stream;
+use crate::rounds::{ROUNDS, median};
 use crate::target::{ServerEndpoint, cpu_seconds_of, own_cpu_seconds};
-use crate::tls_overhead::{ROUNDS, median};
 use crate::traffic::{AccountDistribution, IdOrder};
-use crate::{BenchArgs, BenchReport, Percentiles, Workload, open_loop, workloads};
+use crate::{BenchArgs, BenchReport, Percentiles, Workload, open_loop, stream, workloads};
 use anyhow::{Context as _, Result, ensure};
 use connect::{Tls, Token};
 use prost::Message as _;

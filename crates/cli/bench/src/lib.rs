@@ -23,6 +23,7 @@ mod payments;
 mod reads;
 mod real_payments;
 mod reconnect;
+mod rounds;
 mod shards;
 mod single_requests;
 mod stalls;

@@ -1,8 +1,8 @@
 //! Measures the overhead of logs, traces and metrics by alternating runs with all of them on and off.
 //! Provides both configurations, a stub trace collector and a metrics scraper.
 
-use super::tls_overhead::{ROUNDS, median};
-use super::{BenchArgs, BenchReport, workloads};
+use super::{BenchArgs, BenchReport};
+use crate::rounds::{Figure, ROUNDS, alternate};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use connect::Address;
@@ -90,47 +90,19 @@ impl Monitoring {
 /// Alternates unmonitored and monitored runs. Returns the report of the last monitored run, extended with the
 /// comparison.
 pub async fn compare(args: &BenchArgs) -> Result<BenchReport> {
-    let (mut unmonitored, mut monitored) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        for (mode, reports) in [
-            (MonitoringMode::Off, &mut unmonitored),
-            (MonitoringMode::On, &mut monitored),
-        ] {
-            let args = BenchArgs {
-                monitoring: Some(mode),
-                ..args.clone()
-            };
-            reports.push(workloads::run(&args).await?);
-        }
-    }
-    let median_of = |reports: &[BenchReport], metric: fn(&BenchReport) -> f64| {
-        median(reports.iter().map(metric).collect())
-    };
-    let cpu = |report: &BenchReport| report.cpu_seconds_per_million;
-    let latency = |report: &BenchReport| report.latency.p99_us;
-    let metrics = [
-        ("unwatched_cpu_seconds_per_million", median_of(&unmonitored, cpu)),
-        ("watched_cpu_seconds_per_million", median_of(&monitored, cpu)),
-        ("unwatched_p99_us", median_of(&unmonitored, latency)),
-        ("watched_p99_us", median_of(&monitored, latency)),
-        (
-            "watched_cpu_over_unwatched",
-            median_of(&monitored, cpu) / median_of(&unmonitored, cpu),
-        ),
-        (
-            "watched_p99_over_unwatched",
-            median_of(&monitored, latency) / median_of(&unmonitored, latency),
-        ),
+    let variants = [MonitoringMode::Off, MonitoringMode::On].map(|mode| BenchArgs {
+        monitoring: Some(mode),
+        ..args.clone()
+    });
+    let cpu = [
+        "unwatched_cpu_seconds_per_million",
+        "watched_cpu_seconds_per_million",
+        "watched_cpu_over_unwatched",
     ];
-    let errors = unmonitored
-        .iter()
-        .chain(&monitored)
-        .map(|report| report.errors)
-        .sum();
-    let mut report = monitored.pop().context("no benchmark round ran")?;
-    report.errors = errors;
-    report.command = workloads::command_to_repeat(args);
-    let metrics = metrics.map(|(name, metric)| (name.to_owned(), metric.into()));
-    report.extra.extend(metrics);
-    Ok(report)
+    let latency = ["unwatched_p99_us", "watched_p99_us", "watched_p99_over_unwatched"];
+    let figures: [Figure; 2] = [
+        (|it| it.cpu_seconds_per_million, cpu),
+        (|it| it.latency.p99_us, latency),
+    ];
+    alternate(args, variants, ROUNDS, &figures).await
 }

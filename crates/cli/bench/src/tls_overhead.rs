@@ -1,20 +1,18 @@
 //! Measures the overhead of TLS, an access key and ten policies, and generates the certificates and policies
 //! for the server under test. Runs with and without them alternate, so that noise affects both equally.
 
-use super::{BenchArgs, BenchReport, TlsMode, workloads};
+use super::{BenchArgs, BenchReport, TlsMode};
+use crate::rounds::{Figure, ROUNDS, alternate};
 use crate::target::ServerEndpoint;
 use anyhow::{Context, Result};
+use cli_client::admin_client::AdminClient;
 use connect::tls::{Credentials, TlsPaths};
 use connect::{Secret, Tls, Token};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
-use remote::admin_client::AdminClient;
 use serde_json::json;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use storage::{FileSystem, KeyRing, StoredAccessKey, generate_access_key};
-
-/// Runs per configuration. The median is reported.
-pub const ROUNDS: usize = 3;
 
 /// Writes `node.toml` and certificates to `directory`, for a server that requires an access key and uses
 /// `data_directory` as its data directory. Returns the TLS settings and token for its client.
@@ -77,50 +75,19 @@ pub fn apply_policies(endpoint: &ServerEndpoint) -> Result<()> {
     Ok(())
 }
 
-/// Returns the median of an odd number of values.
-pub fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
-}
-
 /// Alternates runs without and with TLS. Returns the report of the last TLS run, extended with the
 /// comparison.
 pub async fn compare(args: &BenchArgs) -> Result<BenchReport> {
-    let (mut plaintext, mut encrypted) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        for (tls, reports) in [(TlsMode::Off, &mut plaintext), (TlsMode::On, &mut encrypted)] {
-            let args = BenchArgs { tls, ..args.clone() };
-            reports.push(workloads::run(&args).await?);
-        }
-    }
-    let median_of = |reports: &[BenchReport], metric: fn(&BenchReport) -> f64| {
-        median(reports.iter().map(metric).collect())
-    };
-    let throughput = |report: &BenchReport| report.transfers_per_second;
-    let latency = |report: &BenchReport| report.latency.p50_us;
-    let metrics = [
-        ("clear_transfers_per_second", median_of(&plaintext, throughput)),
-        ("tls_transfers_per_second", median_of(&encrypted, throughput)),
-        ("clear_p50_us", median_of(&plaintext, latency)),
-        ("tls_p50_us", median_of(&encrypted, latency)),
-        (
-            "tls_throughput_over_clear",
-            median_of(&encrypted, throughput) / median_of(&plaintext, throughput),
-        ),
-        (
-            "tls_p50_over_clear",
-            median_of(&encrypted, latency) / median_of(&plaintext, latency),
-        ),
+    let variants = [TlsMode::Off, TlsMode::On].map(|tls| BenchArgs { tls, ..args.clone() });
+    let throughput = [
+        "clear_transfers_per_second",
+        "tls_transfers_per_second",
+        "tls_throughput_over_clear",
     ];
-    let errors = plaintext
-        .iter()
-        .chain(&encrypted)
-        .map(|report| report.errors)
-        .sum();
-    let mut report = encrypted.pop().context("no benchmark round ran")?;
-    report.errors = errors;
-    report.command = workloads::command_to_repeat(args);
-    let metrics = metrics.map(|(name, metric)| (name.to_owned(), metric.into()));
-    report.extra.extend(metrics);
-    Ok(report)
+    let latency = ["clear_p50_us", "tls_p50_us", "tls_p50_over_clear"];
+    let figures: [Figure; 2] = [
+        (|it| it.transfers_per_second, throughput),
+        (|it| it.latency.p50_us, latency),
+    ];
+    alternate(args, variants, ROUNDS, &figures).await
 }

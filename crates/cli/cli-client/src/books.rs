@@ -239,7 +239,7 @@ impl BooksClient {
                     // A payment can appear on several pages, and an expiry has no id of its own.
                     if seen.insert((transfer.id, transfer.pending_id)) {
                         let mut value = currencies.annotate(&transfer.json, transfer.ledger);
-                        value["payment_state"] = payment.state.as_str().into();
+                        value["payment_state"] = payment.state.name().into();
                         found.push(value);
                     }
                 }

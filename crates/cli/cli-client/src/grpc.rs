@@ -8,13 +8,12 @@ use connect::grpc::Channel;
 use connect::tls::PeerFault;
 use connect::{Address, Tls, grpc};
 use proto::ledger_client::LedgerClient;
-use service::tls_config::TlsArgs;
+use runtime::tls_config::TlsArgs;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tonic::{Code, Status};
-use wire::v1 as proto;
-use wire::{OUTCOME, RESPONSE_BYTES_MAX};
+use wire::{OUTCOME, RESPONSE_BYTES_MAX, v1 as proto};
 
 /// How long a request without a result is retried before the command gives up.
 pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);

@@ -27,7 +27,8 @@ impl Cut {
     /// chain stays with the cross-shard step that decided it.
     pub fn within_block(block: &Block, mut entry_count: usize) -> Self {
         let are_inseparable = |pair: &[Entry]| {
-            let holds_its_intent = pair[1].command.kinds() == [controls::contract::ChangeKind::AuditIntents]
+            let holds_its_intent = pair[1].command.kinds()
+                == [controls_state::contract::ChangeKind::AuditIntents]
                 && pair[1].timestamp.0 == pair[0].last_event_timestamp().0 + 1;
             holds_its_intent
                 || matches!(&pair[1].command, journal::Command::Shard(step) if matches!(**step, shards::Command::EndOfPart(_)))

@@ -4,7 +4,7 @@
 //! automatic actions, so that a replay can reproduce or compare them.
 
 use anyhow::{Context, Result};
-use controls::privacy::Privacy;
+use controls_state::privacy::Privacy;
 use jiff::Timestamp;
 use ledger::{Account, AccountId, CreateTransferResult, Events, Transfer};
 use node::replay::Effect;
@@ -13,8 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::fmt::Display;
-use wire::v1 as proto;
-use wire::{convert, flags};
+use wire::{convert, flags, v1 as proto};
 
 /// The effects of one journal entry.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -1,5 +1,5 @@
 //! Backup and recovery around a node: continuous archiving, base backups, recovery drills, restores, and the
-//! replay of lost history.
+//! lists of lost history that `replay` sends again.
 //!
 //! The `archive` crate owns the formats in the object store. This crate connects it to a node and its journal.
 
@@ -17,7 +17,6 @@ pub mod drill;
 pub mod lost_history;
 pub mod notice;
 pub mod repair;
-pub mod replay;
 pub mod replay_list;
 pub mod restore;
 pub mod restore_target;

@@ -5,13 +5,11 @@ use crate::discarded::DiscardedEntry;
 use anyhow::{Context, Result, anyhow, bail};
 use ledger::TransferFlags;
 use node::replay::{BATCH_PROOFS_MAX, Proof, hash_all};
-use remote::id;
 use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Seek as _};
 use std::path::{Path, PathBuf};
-use wire::convert;
-use wire::v1 as proto;
+use wire::{convert, v1 as proto};
 
 /// One line of the list, or a part of it.
 pub struct ReplayRequest {
@@ -87,8 +85,10 @@ pub fn transfer_id(transfer: &proto::Transfer) -> u128 {
 
 impl ReplayRequest {
     fn new(entry: &DiscardedEntry) -> Result<Self> {
-        let parse_id =
-            |field: &str, text: &str| id::parse(text).map_err(|reason| anyhow!("{field}: {reason}"));
+        let parse_id = |field: &str, text: &str| {
+            text.parse::<u128>()
+                .map_err(|_| anyhow!("{field}: an id must be an integer from 1 to {}", u128::MAX - 1))
+        };
         let executed = entry
             .executed
             .iter()

@@ -1,14 +1,16 @@
 //! Tests live settings against a real etcd: concurrent changes, how nodes apply them, and resilience to
 //! invalid documents and etcd outages.
 
-use configuration::{
-    ActiveDocument, Change, ConfigurationError, FollowOptions, Follower, HISTORY_VERSIONS_MAX, LogLevel,
-    NodeState, Origin, Settings, Store, Version,
-};
+extern crate configuration as live_settings;
+
 use etcd::proto::TxnRequest;
 use etcd::{Client, put};
 use harness::etcd::Servers;
 use harness::wait::wait_until;
+use live_settings::{
+    ActiveDocument, Change, ConfigurationError, FollowOptions, Follower, HISTORY_VERSIONS_MAX, LogLevel,
+    NodeState, Origin, Settings, Store, Version,
+};
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};

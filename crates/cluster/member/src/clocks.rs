@@ -386,9 +386,11 @@ impl ClockMonitor {
         let view = primary_status(&self.postgres).map_err(|error| {
             // No takeover is attempted without a clock, so none would report this. The next term ends the problem.
             let cause = format!("the primary's clock cannot be read: {error}");
-            self.node
-                .problems()
-                .set_for(&node::problems::DATABASE_REFUSES, "takeover", Some(cause));
+            self.node.problems().set_for(
+                &node::problems::DATABASE_REFUSES,
+                crate::leadership::TAKEOVER,
+                Some(cause),
+            );
             ClockRejection::Unknown
         })?;
         Ok(ClockSample::new(view.clock.0, sent_at, BootTime::now()))

@@ -19,6 +19,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 use storage::KeyRing;
 
+/// The source under which a failed takeover reports its problem.
+pub(crate) const TAKEOVER: &str = "takeover";
+
 /// How long the thread waits for a change of term before it checks its other conditions.
 const TERM_WAIT_MAX: Duration = Duration::from_millis(50);
 /// How often leadership is checked during a takeover. A check only reads the clock.
@@ -186,7 +189,7 @@ impl LeadershipTask {
     }
 
     fn report_database(&self, cause: Option<String>) {
-        self.node.problems().set_for(&DATABASE_REFUSES, "takeover", cause);
+        self.node.problems().set_for(&DATABASE_REFUSES, TAKEOVER, cause);
     }
 
     fn region_may_elect(&self) -> bool {

@@ -5,8 +5,8 @@ use crate::keys;
 
 use harness::postgres::{Options, SUPERUSER, Server, Servers, StopMode, binary_path};
 use keys::{Keys as _, runtime};
-use sentinel::fence::{FenceOptions, FenceReport, FenceServer, run};
-use sentinel::{SentinelError, ServerName};
+use postgres_failover::fence::{FenceOptions, FenceReport, FenceServer, run};
+use postgres_failover::{SentinelError, ServerName};
 use std::process::{Child, Command};
 
 const PASS_RECORD_KEY: &str = "/shanraq/c/fence";

@@ -5,8 +5,8 @@ use crate::keys;
 use harness::wait::wait_until;
 
 use keys::Keys as _;
-use sentinel::watch::{FailureKind, InactionReason, WatchReport};
-use sentinel::{AppendStatus, Sentinel, SentinelOptions, UnfitReason};
+use postgres_failover::watch::{FailureKind, InactionReason, WatchReport};
+use postgres_failover::{AppendStatus, Sentinel, SentinelOptions, UnfitReason};
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::path::Path;
@@ -414,7 +414,7 @@ fn an_isolated_node_stops_the_primary_through_the_socket_and_another_user_cannot
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let serve = |uid| {
         let _context = runtime.enter();
-        sentinel::watch::serve_postmaster_socket(&socket, data_dir.path().to_owned(), uid).unwrap();
+        postgres_failover::watch::serve_postmaster_socket(&socket, data_dir.path().to_owned(), uid).unwrap();
     };
     serve(uid + 1);
     let mut other_user = std::os::unix::net::UnixStream::connect(&socket).unwrap();

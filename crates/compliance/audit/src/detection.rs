@@ -7,7 +7,7 @@ pub use rules::is_read;
 
 use crate::search::{ROWS_PER_READ, records_of};
 use crate::{AuditError, Trail, lock};
-use controls::Action;
+use controls_state::Action;
 use ledger::TimestampNs;
 use node::SystemClock;
 use rules::{Detector, WINDOW_NS};

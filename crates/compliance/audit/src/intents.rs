@@ -5,7 +5,7 @@
 
 use crate::search::records_of;
 use crate::{AuditError, Trail, lock, name_unbooked, transfer_ids};
-use controls::{Action, IntentAction};
+use controls_state::{Action, IntentAction};
 use evidence::record::{Record, Subject, decode_all};
 use journal::{Block, Entry};
 use ledger::{ActorId, CommandBody};
@@ -128,7 +128,7 @@ impl Trail {
 
     /// Journals a settlement. If that fails, the next one includes it. Does not block.
     pub fn settle(&self, height: u64) {
-        let command = controls::Command::new(0, Action::AuditIntents(IntentAction::Settle(height)));
+        let command = controls_state::Command::new(0, Action::AuditIntents(IntentAction::Settle(height)));
         drop(self.node.submit(Request {
             actor: ActorId(0),
             body: RequestBody::Controls(Box::new(command)),

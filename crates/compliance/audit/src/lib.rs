@@ -27,7 +27,7 @@ pub use search::{FoundRecord, SearchCursor, SearchPage, SearchQuery};
 pub use spool::Batch;
 pub use witness::check_witness;
 
-use controls::{Action, CaseKind, ExternalSubject, ProposalStatus, Refusal};
+use controls_state::{Action, CaseKind, ExternalSubject, ProposalStatus, Refusal};
 use ledger::ActorId;
 use metrics::Exposition;
 use node::{Node, ReadError, Request, RequestBody, SubmitError};
@@ -177,12 +177,12 @@ impl Trail {
     pub fn enable_by_default(&self) {
         if !self.node.controls().is_audit_configured() && self.node.rules_version() >= ledger::CONTROLS_SINCE
         {
-            let settings = controls::AuditSettings {
+            let settings = controls_state::AuditSettings {
                 enabled: true,
                 ..Default::default()
             };
             let restarts_log = false;
-            let _ = self.submit(Action::Set(controls::Setting::Audit {
+            let _ = self.submit(Action::Set(controls_state::Setting::Audit {
                 settings,
                 restarts_log,
             }));
@@ -223,11 +223,11 @@ impl Trail {
     }
 
     fn submit(&self, action: Action) -> Result<(), SubmitError> {
-        self.submit_command(controls::Command::new(0, action))
+        self.submit_command(controls_state::Command::new(0, action))
     }
 
     /// Commits a command in the system's name. A duplicate counts as success.
-    fn submit_command(&self, command: controls::Command) -> Result<(), SubmitError> {
+    fn submit_command(&self, command: controls_state::Command) -> Result<(), SubmitError> {
         let pending = self.node.submit(Request {
             actor: ActorId(0),
             body: RequestBody::Controls(Box::new(command)),
@@ -266,7 +266,7 @@ impl Trail {
                     .proposals()
                     .filter(|it| {
                         it.status(now) == ProposalStatus::Pending
-                            && it.request.reason != controls::Reason::Review
+                            && it.request.reason != controls_state::Reason::Review
                     })
                     .count(),
             );

@@ -5,7 +5,7 @@
 use crate::store::Store;
 use crate::witness::{self, WitnessError};
 use crate::{AuditError, Trail, lock, random_bytes};
-use controls::{Action, CaseKind, LogIdentity};
+use controls_state::{Action, CaseKind, LogIdentity};
 use data_encoding::{BASE64, HEXLOWER};
 use journal::Block;
 use ledger::Height;
@@ -279,7 +279,7 @@ impl Trail {
     fn collect_cosignatures(
         &self,
         signed: &mut SignedCheckpoint,
-        witnesses: &[controls::Witness],
+        witnesses: &[controls_state::Witness],
         sizes: &mut HashMap<String, u64>,
     ) -> BTreeMap<String, String> {
         let (unsigned, size) = (signed.clone(), signed.checkpoint.size);
@@ -320,7 +320,7 @@ impl Trail {
     }
 
     /// A deposed writer may also find a witness ahead of it, but cannot commit the case.
-    fn report_fork(&self, witness: &controls::Witness, error: &WitnessError) {
+    fn report_fork(&self, witness: &controls_state::Witness, error: &WitnessError) {
         let _ = self.submit(Action::OpenCase {
             kind: CaseKind::Fork,
             subject: witness.url.clone(),

@@ -177,9 +177,7 @@ impl Trail {
     /// Whether a read must call [`Trail::sync_for_read`] before it is answered. Does not block.
     #[must_use]
     pub fn syncs_before_reads(&self) -> bool {
-        self.is_recording()
-            && (self.is_offline.load(Ordering::Relaxed)
-                || self.node.controls().audit_settings().durable_reads)
+        self.is_recording() && (self.is_offline.load(Ordering::Relaxed) || self.node.has_durable_reads())
     }
 
     /// Makes the records so far durable. Concurrent callers share one write.

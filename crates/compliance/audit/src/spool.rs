@@ -5,7 +5,7 @@
 
 use crate::recorder::{MEMORY_BYTES_MAX, network_of};
 use crate::{SECOND_NS, Trail, lock, random_bytes};
-use controls::{Action, AuditBatch};
+use controls_state::{Action, AuditBatch};
 use ledger::TimestampNs;
 use metrics::Exposition;
 use node::{SubmitError, SystemClock};
@@ -313,9 +313,9 @@ impl Trail {
                 .map(|(user, network)| (user, network.to_string()))
                 .collect(),
         };
-        self.submit_command(controls::Command {
+        self.submit_command(controls_state::Command {
             attachment: batch.records[..].into(),
-            ..controls::Command::new(0, Action::Audit(description))
+            ..controls_state::Command::new(0, Action::Audit(description))
         })
     }
 }

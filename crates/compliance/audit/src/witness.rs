@@ -2,7 +2,7 @@
 
 use connect::http::{Options, post_file_through};
 use connect::{Address, Outbound};
-use controls::Witness;
+use controls_state::Witness;
 use std::time::Duration;
 use transparency::{Hash, SignedCheckpoint, VerifierKey, encode_hash};
 

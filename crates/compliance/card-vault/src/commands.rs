@@ -7,8 +7,8 @@ use crate::{api_keys, audit, http};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use metrics::Collector;
+use runtime::tasks::TaskRunner;
 use serde_json::{Value, json};
-use service::tasks::TaskRunner;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -142,12 +142,12 @@ async fn initialize(args: &ConfigArgs) -> Result<()> {
 async fn serve(args: &ConfigArgs) -> Result<()> {
     let config = Config::read(&args.config)?;
     let (tls, options) = (config.load_tls()?, config.connect_options()?);
-    service::log::start(&config.log, "cards")?;
+    runtime::log::start(&config.log, "cards")?;
     let keys = database::load_keys(&mut database::open(&options).await?, &config.key_file).await?;
     let vault = Vault::new(Pool::new(options), keys, config.detokenize_per_hour);
     let listener = TcpListener::bind(config.listen).await;
     let listener = listener.with_context(|| format!("listen: cannot bind {}", config.listen))?;
-    let (address, stop) = (listener.local_addr()?, service::signals::stop_signal()?);
+    let (address, stop) = (listener.local_addr()?, runtime::signals::stop_signal()?);
     tls.start_reloading()?;
     let mut tasks = TaskRunner::default();
     let probe = key_probe::start(config.key_file.clone(), None, &mut tasks)?;

@@ -9,7 +9,6 @@ mod error;
 mod readme;
 mod records;
 mod rounding;
-mod sorter;
 mod source;
 
 pub use error::ExportError;
@@ -18,9 +17,9 @@ pub use rounding::TimeUnit;
 pub use source::{HistoryEntry, Order, Page, Source, SourceError};
 
 use directory::StagingDirectory;
+use external_sort::Sorter;
 use ledger::{LedgerDescription, TimestampNs};
 use records::{AccountRecord, Anonymizer, Pseudonym, TransferRecord};
-use sorter::Sorter;
 use std::io;
 use std::num::NonZeroU8;
 use std::path::Path;
@@ -114,8 +113,11 @@ struct Export<'a> {
 }
 
 impl Export<'_> {
-    fn sorter<R: sorter::Record>(&self) -> Sorter<R> {
-        Sorter::new(self.staging.path(), self.anonymizer.options.sort_memory_bytes)
+    fn sorter<R: external_sort::Record>(&self) -> Sorter<R> {
+        Sorter::new(
+            self.staging.path().to_owned(),
+            self.anonymizer.options.sort_memory_bytes,
+        )
     }
 
     fn report(&mut self, stage: &'static str, rows: u64) {
@@ -156,33 +158,39 @@ impl Export<'_> {
         let mut file = self.staging.create_csv(&TRANSFERS)?;
         let mut exposed_accounts: Sorter<Pseudonym> = self.sorter();
         let mut rows = 0;
-        transfers.drain(TransferRecord::attributes, |transfer, occurrence| {
-            if occurrence.is_first && occurrence.is_last {
-                self.summary.unique_transfers += 1;
-                exposed_accounts.push(transfer.debit_account)?;
-                exposed_accounts.push(transfer.credit_account)?;
-            }
-            rows += 1;
-            self.report("writing transfers", rows);
-            Ok(file.write_record(transfer.cells(self.anonymizer.options.time_unit))?)
-        })?;
+        transfers
+            .finish()?
+            .visit_by_key(TransferRecord::attributes, |transfer, occurrence| {
+                if occurrence.is_first && occurrence.is_last {
+                    self.summary.unique_transfers += 1;
+                    exposed_accounts.push(transfer.debit_account)?;
+                    exposed_accounts.push(transfer.credit_account)?;
+                }
+                rows += 1;
+                self.report("writing transfers", rows);
+                Ok(file.write_record(transfer.cells(self.anonymizer.options.time_unit))?)
+            })?;
         assert_eq!(rows, self.summary.transfers, "the sort keeps every transfer");
-        exposed_accounts.drain(Pseudonym::clone, |_, occurrence| {
-            self.summary.accounts_with_unique_transfer += u64::from(occurrence.is_first);
-            Ok(())
-        })?;
+        exposed_accounts
+            .finish()?
+            .visit_by_key(Pseudonym::clone, |_, occurrence| {
+                self.summary.accounts_with_unique_transfer += u64::from(occurrence.is_first);
+                Ok(())
+            })?;
         directory::finish_csv(file)
     }
 
     fn write_accounts(&mut self, accounts: Sorter<AccountRecord>) -> io::Result<()> {
         let mut file = self.staging.create_csv(&ACCOUNTS)?;
         let mut rows = 0;
-        accounts.drain(AccountRecord::attributes, |account, occurrence| {
-            self.summary.unique_accounts += u64::from(occurrence.is_first && occurrence.is_last);
-            rows += 1;
-            self.report("writing accounts", rows);
-            Ok(file.write_record(account.cells(self.anonymizer.options.time_unit))?)
-        })?;
+        accounts
+            .finish()?
+            .visit_by_key(AccountRecord::attributes, |account, occurrence| {
+                self.summary.unique_accounts += u64::from(occurrence.is_first && occurrence.is_last);
+                rows += 1;
+                self.report("writing accounts", rows);
+                Ok(file.write_record(account.cells(self.anonymizer.options.time_unit))?)
+            })?;
         assert_eq!(rows, self.summary.accounts, "the sort keeps every account");
         directory::finish_csv(file)
     }

@@ -3,9 +3,9 @@
 //! A closed period keeps the zone in which it was closed, and a dated transfer keeps its day. A change of the bank's zone therefore moves
 //! only the open period's undated transfers. The first open day begins at the last cut-off, however long that makes it.
 
-use controls::Controls;
-use controls::accounting_dates::{day_ending_with, stated_second};
-use controls::compliance::{Compliance, Period};
+use controls_state::Controls;
+use controls_state::accounting_dates::{day_ending_with, stated_second};
+use controls_state::compliance::{Compliance, Period};
 use jiff::civil::{Date, DateTime, date};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp, ToSpan as _};

@@ -5,7 +5,7 @@
 //!
 //! Any other account may be a clearing account too, so it counts as a customer's only on positive evidence.
 
-use controls::compliance::Compliance;
+use controls_state::compliance::Compliance;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX};
 use node::{AccountView, Node, Withheld};
 use payments::account_names::{clearing_owner, identification, is_derived};

@@ -4,8 +4,8 @@ mod entries;
 
 use crate::{ComplianceError, Service, compute, oldest_first, posts_money};
 use boxed_async::boxed;
-use controls::compliance::{Compliance, ComplianceAction};
 use controls_report::facts::Breaks;
+use controls_state::compliance::{Compliance, ComplianceAction};
 use history::Filter;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -246,7 +246,7 @@ impl Service {
     pub fn check_record_version(&self, record: &Record) -> Result<(), ComplianceError> {
         let rules = self.node.rules_version();
         let is_readable = match record.corrects_notification() {
-            true => rules >= controls::compliance::ACCOUNTING_SINCE,
+            true => rules >= controls_state::compliance::ACCOUNTING_SINCE,
             false => record.is_version_1() || rules >= RECORD_VERSION_2_SINCE,
         };
         match is_readable {

@@ -2,7 +2,7 @@
 
 use crate::{ComplianceError, Service, oldest_first};
 use boxed_async::boxed;
-use controls::compliance::Target;
+use controls_state::compliance::Target;
 use ledger::{Transfer, TransferFlags};
 use metrics::Exposition;
 use node::SystemClock;

@@ -2,7 +2,7 @@
 
 use crate::{Service, oldest_first};
 use boxed_async::boxed;
-use controls::compliance::ComplianceCase;
+use controls_state::compliance::ComplianceCase;
 use history::Filter;
 use ledger::{Account, AccountId};
 use node::ReadError;

@@ -5,8 +5,8 @@
 
 use crate::{AccountingCalendar, ComplianceError, Service, compute, oldest_first};
 use boxed_async::boxed;
-use controls::accounting_dates::{CLOSING_MARKER, DATE_MARKER, stated_second};
-use controls::compliance::Period;
+use controls_state::accounting_dates::{CLOSING_MARKER, DATE_MARKER, stated_second};
+use controls_state::compliance::Period;
 use history::Filter;
 use ledger::{
     Account, AccountId, EVENTS_PER_REQUEST_MAX, LedgerId, RowKind, TimestampNs, Transfer, TransferId,

@@ -2,11 +2,11 @@
 
 use crate::Service;
 use crate::books::BreaksVersion;
-use controls::compliance::{Compliance, ListSummary, StoredList};
 use controls_report::Failure;
 use controls_report::facts::{
     Facts, Integrity, Monitoring, Period, Reconciliation, SanctionsList, Screening,
 };
+use controls_state::compliance::{Compliance, ListSummary, StoredList};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use std::sync::PoisonError;
@@ -80,7 +80,7 @@ impl Service {
 }
 
 /// No publisher leaves a list unchanged for this long.
-const EDITION_AGE_MAX_NS: u64 = 180 * controls::DAY_NS;
+const EDITION_AGE_MAX_NS: u64 = 180 * controls_state::DAY_NS;
 
 /// When a list was published, if it was too old at `now_ns` to be the current edition. Both are nanoseconds since the epoch.
 #[must_use]

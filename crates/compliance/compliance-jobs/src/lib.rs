@@ -1,7 +1,7 @@
 //! A node's compliance work: it screens names, monitors booked transfers, reconciles statements, computes the trial
 //! balance of closed periods, and checks the integrity of the books.
 //!
-//! The replicated state in [`controls::compliance`] makes every decision; this crate only reports to it what it finds.
+//! The replicated state in [`controls_state::compliance`] makes every decision; this crate only reports to it what it finds.
 //! It must not authorize anything, and its background work must not delay a commit.
 
 #![deny(missing_docs)]
@@ -35,12 +35,12 @@ pub use rescreen::FINDINGS_PER_COMMAND;
 pub use screener::{Evidence, ListUpdate, PreparedUpdate, Screener, Subject, SubjectText, summarize_list};
 pub use seal_checks::SealStatus;
 
-use controls::Action;
-use controls::compliance::{ComplianceAction, ComplianceCase};
+use controls_state::Action;
+use controls_state::compliance::{ComplianceAction, ComplianceCase};
 use data_encoding::BASE64;
 use ledger::{AccountId, ActorId, Height, LedgerId};
 use node::{Node, ReadError, Request, RequestBody, SubmitError};
-use service::tasks::{AsyncTasks, LONG_RUN_STUCK_AFTER, Run, Schedule};
+use runtime::tasks::{AsyncTasks, LONG_RUN_STUCK_AFTER, Run, Schedule};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -152,7 +152,7 @@ impl Service {
     }
 
     /// Starts the background work that a change has made due, and waits until `is_done` holds. Cancel safe.
-    pub async fn wait_until(&self, is_done: impl Fn(&controls::compliance::Compliance) -> bool) {
+    pub async fn wait_until(&self, is_done: impl Fn(&controls_state::compliance::Compliance) -> bool) {
         self.wakeup.notify_waiters();
         loop {
             let height = self.node.status().height;
@@ -189,9 +189,9 @@ impl Service {
 
     /// Journals a result in the system's name, and waits until it is final.
     async fn submit(&self, action: ComplianceAction, attachment: Vec<u8>) -> Result<(), SubmitError> {
-        let command = controls::Command {
+        let command = controls_state::Command {
             attachment: attachment.into(),
-            ..controls::Command::new(0, Action::Compliance(action))
+            ..controls_state::Command::new(0, Action::Compliance(action))
         };
         let request = Request {
             actor: ActorId(0),

@@ -2,7 +2,7 @@
 
 use crate::{ComplianceError, Service, compute};
 use boxed_async::boxed;
-use controls::compliance::{ComplianceAction, ListSummary, StoredList};
+use controls_state::compliance::{ComplianceAction, ListSummary, StoredList};
 use ledger::TimestampNs;
 use node::{ReadError, SubmitError};
 use screening::{List, Source};
@@ -134,7 +134,7 @@ impl Service {
         &self,
         summary: &ListSummary,
         encoded: &[u8],
-    ) -> Result<Option<controls::Difference>, ComplianceError> {
+    ) -> Result<Option<controls_state::Difference>, ComplianceError> {
         if !summary.source.parse().is_ok_and(Source::is_own) {
             return Ok(None);
         }
@@ -145,7 +145,7 @@ impl Service {
                 ComplianceError::Unreadable(_)
                 | ComplianceError::Read(ReadError::HistoryUnreadable | ReadError::BlockUnavailable),
             ) => {
-                return Ok(Some(controls::Difference {
+                return Ok(Some(controls_state::Difference {
                     item,
                     before: "the list in force cannot be read".to_owned(),
                     after: format!("any name may be removed by the list {}", summary.sha256),
@@ -153,7 +153,7 @@ impl Service {
             }
             removed => removed?,
         };
-        Ok((!removed.is_empty()).then(|| controls::Difference {
+        Ok((!removed.is_empty()).then(|| controls_state::Difference {
             item,
             before: removed[..removed.len().min(NAMES_SHOWN_MAX)].join("\n"),
             after: format!(
@@ -169,7 +169,7 @@ impl Service {
     /// # Errors
     /// The refusal that the import would get now.
     pub fn check_import(&self, import: ComplianceAction) -> Result<(), ComplianceError> {
-        let command = controls::Command::new(0, controls::Action::Compliance(import));
+        let command = controls_state::Command::new(0, controls_state::Action::Compliance(import));
         let refusal = self
             .node
             .controls()

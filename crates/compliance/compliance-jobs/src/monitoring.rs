@@ -13,7 +13,9 @@ pub(crate) use booked_texts::BookedTexts;
 use crate::{ComplianceError, Service, compute, oldest_first, posts_money};
 use aml::{Alert, Backtest, CaseState, Monitor, Report, Rule, Rules};
 use boxed_async::boxed;
-use controls::compliance::{Compliance, ComplianceAction, ComplianceCase, Finding, Observation, Target};
+use controls_state::compliance::{
+    Compliance, ComplianceAction, ComplianceCase, Finding, Observation, Target,
+};
 use history::{Filter, Order};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferId};
 use node::{AccountEntryFilter, ShardId, SystemClock};

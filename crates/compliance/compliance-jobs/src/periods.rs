@@ -6,7 +6,7 @@
 use crate::{AccountingCalendar, CodeTotals, ComplianceError, Service, compute, sum_by_code};
 use aws_lc_rs::digest::{Context, SHA256};
 use boxed_async::boxed;
-use controls::compliance::{ClosedDays, Compliance, ComplianceAction};
+use controls_state::compliance::{ClosedDays, Compliance, ComplianceAction};
 use ledger::{Account, Balances, LedgerId, TimestampNs, Transfer};
 use node::ClosingTotals;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@
 //! it arrived, so nothing falls between the two.
 
 use crate::{ComplianceError, Screener, Service, compute, oldest_first};
-use controls::compliance::{ComplianceAction, Target};
+use controls_state::compliance::{ComplianceAction, Target};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, EncryptedMetadata, TimestampNs, Transfer, TransferId};
 use node::{ScheduledQuery, ShardId};
 use payment_view::Ancestry;

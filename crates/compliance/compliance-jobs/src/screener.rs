@@ -16,7 +16,7 @@ pub(crate) use scope::compact;
 pub use updates::{ListUpdate, PreparedUpdate};
 
 use aws_lc_rs::digest::{SHA256, digest};
-use controls::compliance::{ListSummary, StoredList, Target};
+use controls_state::compliance::{ListSummary, StoredList, Target};
 use ledger::{EncryptedMetadata, Transfer};
 use payment_view::StatedPayment;
 use screening::{Hit, List, Searcher, TextKind};

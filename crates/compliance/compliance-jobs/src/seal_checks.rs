@@ -4,7 +4,7 @@
 
 use crate::{ComplianceError, Service};
 use boxed_async::boxed;
-use controls::compliance::Period;
+use controls_state::compliance::Period;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -2,7 +2,7 @@
 //! statement. The verifier recomputes the block's hash from an excerpt.
 
 use crate::bytes::{Reader, put_bytes, put_number};
-use controls::Action;
+use controls_state::Action;
 use data_encoding::HEXLOWER;
 use journal::{BlockHash, BookedTransfer, Header, PlainBlock};
 use state::Command;

@@ -9,9 +9,9 @@ use crate::record::{NODE_STOPPED, Record, decode_all};
 use crate::shard_set::Replication;
 use crate::streams::Streams;
 use crate::{VerifyError, format_time};
-use access::{Access, ChangeResult};
-use controls::recovery::RecoveryAction;
-use controls::{Action, AuditBatch, CaseKind, Content, Controls, Exception, GuardedCommand};
+use access_state::{Access, ChangeResult};
+use controls_state::recovery::RecoveryAction;
+use controls_state::{Action, AuditBatch, CaseKind, Content, Controls, Exception, GuardedCommand};
 use data_encoding::HEXLOWER;
 use journal::{Block, Entry};
 use ledger::{ActorId, CreateTransferResult, TimestampNs};
@@ -214,7 +214,7 @@ impl<'a> Review<'a> {
         &self,
         block: &Block,
         now: TimestampNs,
-        command: &controls::Command,
+        command: &controls_state::Command,
     ) -> Result<(), String> {
         if let Some(refusal) = self
             .controls
@@ -232,7 +232,7 @@ impl<'a> Review<'a> {
         &mut self,
         block: &Block,
         now: TimestampNs,
-        command: &controls::Command,
+        command: &controls_state::Command,
     ) -> Result<(), String> {
         let height = block.height.0;
         if command.is_replicated() {

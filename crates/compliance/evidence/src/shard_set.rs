@@ -3,8 +3,8 @@
 //! The exports may end at different times.
 
 use crate::{HistoryReport, VerifyError, format_time};
-use access::Access;
-use controls::{Controls, Proposal};
+use access_state::Access;
+use controls_state::{Controls, Proposal};
 use ledger::TimestampNs;
 use transparency::tree::{Hash, sha256};
 

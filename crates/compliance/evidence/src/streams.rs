@@ -1,7 +1,7 @@
 //! Finds where audit records may be missing. A stream holds the batches of one run of one process.
 
 use crate::format_time;
-use controls::AuditBatch;
+use controls_state::AuditBatch;
 use std::collections::BTreeMap;
 
 struct Stream {

@@ -1,7 +1,7 @@
 //! The background job's lifting of the lifetime caps, on a real node.
 
 use super::*;
-use controls::compliance::{CaseStep, ComplianceAction, Finding, Observation, Target};
+use controls_state::compliance::{CaseStep, ComplianceAction, Finding, Observation, Target};
 use node::NodeOptions;
 
 const HALF_THE_CAP: u64 = 10_000;
@@ -9,7 +9,10 @@ const HALF_THE_CAP: u64 = 10_000;
 fn request(action: ComplianceAction) -> Request {
     Request {
         actor: ActorId(0),
-        body: RequestBody::Controls(Box::new(controls::Command::new(0, Action::Compliance(action)))),
+        body: RequestBody::Controls(Box::new(controls_state::Command::new(
+            0,
+            Action::Compliance(action),
+        ))),
         deadline: None,
     }
 }

@@ -7,8 +7,8 @@ use crate::suspension::Suspensions;
 use crate::{PrivacyError, Service, now_ns};
 use account_keys::{AccountKeys, StoreError};
 use boxed_async::boxed;
-use controls::Refusal;
-use controls::privacy::{
+use controls_state::Refusal;
+use controls_state::privacy::{
     ACCOUNTS_PER_COMMAND_MAX, ErasureStage, KeySetInUse, PROTECTION_SINCE, PrivacyAction, PrivacyRefusal,
     PrivacySetting,
 };

@@ -2,7 +2,7 @@
 
 use crate::person::Review;
 use crate::{Obstacle, PrivacyError, Service, now_ns};
-use controls::privacy::{ACCOUNTS_PER_COMMAND_MAX, ExpiryCounts, PrivacyAction, days_after};
+use controls_state::privacy::{ACCOUNTS_PER_COMMAND_MAX, ExpiryCounts, PrivacyAction, days_after};
 use ledger::{Account, AccountId};
 use node::ReadError;
 

@@ -1,7 +1,7 @@
 //! A node's data protection work: it finds what stands in the way of an erasure, destroys the keys of erasures that are
 //! due, and runs the retention job.
 //!
-//! The replicated state in [`controls::privacy`] makes every decision, and each step here resumes from it after a crash
+//! The replicated state in [`controls_state::privacy`] makes every decision, and each step here resumes from it after a crash
 //! or a failover. The crate must not authorize anything, or delay a commit.
 
 #![deny(missing_docs)]
@@ -19,11 +19,11 @@ pub use person::{Obstacle, Person, PersonAccount, Selection};
 pub use stats::ErasureCounts;
 
 use account_keys::StoreError;
-use controls::Action;
-use controls::privacy::{Privacy, PrivacyAction};
+use controls_state::Action;
+use controls_state::privacy::{Privacy, PrivacyAction};
 use ledger::{ActorId, Height};
 use node::{Node, ReadError, Request, RequestBody, SubmitError, SystemClock};
-use service::tasks::{AsyncTasks, Schedule};
+use runtime::tasks::{AsyncTasks, Schedule};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -119,7 +119,7 @@ impl Service {
     }
 
     async fn lift_caps_if_due(&self) -> Result<(), SubmitError> {
-        if self.node.rules_version() < controls::UNCAPPED_SINCE {
+        if self.node.rules_version() < controls_state::UNCAPPED_SINCE {
             return Ok(());
         }
         self.node.account_keys().allow_splitting();
@@ -183,7 +183,7 @@ impl Service {
     async fn submit(&self, action: PrivacyAction) -> Result<(), SubmitError> {
         let request = Request {
             actor: ActorId(0),
-            body: RequestBody::Controls(Box::new(controls::Command::new(0, Action::Privacy(action)))),
+            body: RequestBody::Controls(Box::new(controls_state::Command::new(0, Action::Privacy(action)))),
             deadline: None,
         };
         self.node.submit_and_wait(request).await.map(drop)

@@ -3,8 +3,8 @@
 use crate::protection::Protection;
 use crate::{PrivacyError, Service, now_ns};
 use boxed_async::boxed;
-use controls::Controls;
-use controls::privacy::{ACCOUNTS_PER_COMMAND_MAX, Erasure, ErasureStage, days_after};
+use controls_state::Controls;
+use controls_state::privacy::{ACCOUNTS_PER_COMMAND_MAX, Erasure, ErasureStage, days_after};
 use history::{Filter, Order};
 use ledger::{Account, AccountFlags, AccountId, EVENTS_PER_REQUEST_MAX, Transfer, TransferFlags};
 use node::{PlainText, ReadError, TextInventory, UnbookedText, Withheld};

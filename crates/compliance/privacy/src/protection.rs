@@ -1,8 +1,8 @@
 //! Which accounts are held, frozen or investigated. No text that such an account shares may be destroyed.
 
 use crate::{Obstacle, Service};
-use controls::Controls;
-use controls::compliance::CaseStatus;
+use controls_state::Controls;
+use controls_state::compliance::CaseStatus;
 use ledger::{Account, AccountId, TransferId};
 use node::ReadError;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! Counts of erasures, and the metrics of data protection. They name no account or person.
 
 use crate::{Service, now_ns};
-use controls::privacy::{ErasureStage, days_after};
+use controls_state::privacy::{ErasureStage, days_after};
 use metrics::Exposition;
 use std::sync::PoisonError;
 

@@ -5,7 +5,7 @@ use crate::destruction::{CHECK_INTERVAL, LastRun};
 use crate::protection::SharedText;
 use crate::{PrivacyError, Service};
 use boxed_async::boxed;
-use controls::privacy::{ACCOUNTS_PER_COMMAND_MAX, ErasureStage, PROTECTION_SINCE, PrivacyAction};
+use controls_state::privacy::{ACCOUNTS_PER_COMMAND_MAX, ErasureStage, PROTECTION_SINCE, PrivacyAction};
 use ledger::AccountId;
 use std::collections::HashMap;
 

@@ -7,21 +7,15 @@ use crate::process_table::ProcessTable;
 use crate::{LocalCluster, ProcessState, runtime_api};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rollout::ClusterError;
-use rollout::etcd_access;
-use rollout::etcd_leader;
-use rollout::http::{Endpoint, get, post, speaks_postgres};
+use rollout::http::{Endpoint, post, speaks_postgres};
+pub(crate) use rollout::probes::REQUEST_TIMEOUT;
+pub use rollout::probes::{NodeStatus, PostgresStatus, ProjectionStatus};
 use rollout::schema::socket_address;
+use rollout::{ClusterError, etcd_access, etcd_leader};
 use serde::Serialize;
-use serde_json::Value;
 use std::path::PathBuf;
 use std::thread;
-use std::time::Duration;
 use topology::{Host, HostAddress, HostName, ProcessKind, Role, measure_disk};
-
-/// A service that does not respond within this time counts as down. All hosts share one machine, on which a
-/// healthy service can take more than a second.
-pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A snapshot of a local cluster's status.
 #[derive(Clone, Debug, Serialize)]
@@ -128,60 +122,6 @@ pub struct EtcdStatus {
     pub sentinel_rests: bool,
 }
 
-/// A PostgreSQL server, as its Patroni sees it.
-#[derive(Clone, Debug, Serialize)]
-pub struct PostgresStatus {
-    /// `primary` or `replica`, as Patroni calls it.
-    pub role: String,
-    /// `running`, `starting`, `stopped` …
-    pub state: String,
-    /// Whether the server is streaming WAL from the primary.
-    pub streaming: bool,
-    /// Whether the server counts toward the commit quorum.
-    pub synchronous: bool,
-    pub timeline: Option<u64>,
-    /// The end of the server's WAL, in bytes.
-    pub position_bytes: Option<u64>,
-    /// Bytes of the primary's WAL that the server has not received.
-    pub lag_bytes: Option<u64>,
-    /// Whether Patroni is paused (in maintenance mode).
-    pub paused: bool,
-}
-
-/// A ledger node's self-reported status.
-#[derive(Clone, Debug, Serialize)]
-pub struct NodeStatus {
-    /// `writer` or `follower`.
-    pub role: String,
-    /// The node that it considers the writer.
-    pub writer: Option<HostName>,
-    /// The epoch of the node's last block.
-    pub epoch: u64,
-    /// The height of the node's last block.
-    pub height: u64,
-    /// The height of the last block in the node's history index.
-    pub indexed: u64,
-    /// The number of blocks by which the node lags the writer.
-    pub lag_blocks: Option<u64>,
-    /// Whether the node can serve a request now, itself or through the writer.
-    pub serves: bool,
-    /// Why the node is not the writer; empty if it is.
-    pub reason: String,
-}
-
-/// A SQL projection's self-reported status.
-#[derive(Clone, Debug, Serialize)]
-pub struct ProjectionStatus {
-    /// Whether this process updates the tables. The others are on standby and report no height.
-    pub active: bool,
-    /// The last block that is in the tables.
-    pub height: Option<u64>,
-    /// The number of blocks by which the tables lag the writer.
-    pub lag_blocks: Option<u64>,
-    /// Seconds since the tables last contained every final block.
-    pub lag_seconds: Option<f64>,
-}
-
 /// Queries all components concurrently. Each kind of unresponsive endpoint adds a few seconds at most.
 ///
 /// # Errors
@@ -249,11 +189,7 @@ fn observe_shard(cluster: &LocalCluster) -> Result<Status, ClusterError> {
             .and_then(|host| host.node.as_ref())
             .map(|node| node.epoch),
         writer,
-        primary: only_at_home(&|host| {
-            host.postgres
-                .as_ref()
-                .is_some_and(|p| p.role == "primary" && p.state == "running")
-        }),
+        primary: only_at_home(&|host| host.postgres.as_ref().is_some_and(|p| p.is_running_primary())),
         projection: only_at_home(&|host| host.projection.as_ref().is_some_and(|p| p.active)),
         etcd_leader: only_at_home(&|host| host.etcd.as_ref().is_some_and(|e| e.leads)),
         address_holder: only_at_home(&|host| host.holds_address == Some(true)),
@@ -297,12 +233,14 @@ fn host_status(
         let etcd = scope.spawn(|| host.has(Role::Etcd).then(|| etcd_status(cluster, host)).flatten());
         let postgres = scope.spawn(|| {
             host.has(Role::Postgres)
-                .then(|| postgres_status(cluster, host))
+                .then(|| cluster.endpoint(host, ports.patroni).postgres_status())
                 .flatten()
         });
         let node = scope.spawn(|| {
             let is_configured = topology.nodes && host.has(Role::Node);
-            is_configured.then(|| node_status(cluster, host)).flatten()
+            is_configured
+                .then(|| cluster.endpoint(host, ports.node).node_status())
+                .flatten()
         });
         let balancer = scope.spawn(|| {
             let socket = runtime_api::socket_path(host);
@@ -318,7 +256,9 @@ fn host_status(
         });
         let projection = scope.spawn(|| {
             let is_configured = topology.runs_projection(host);
-            is_configured.then(|| projection_status(cluster, host)).flatten()
+            is_configured
+                .then(|| cluster.endpoint(host, ports.projection).projection_status())
+                .flatten()
         });
         let holds_address = scope.spawn(|| links::holds_virtual_ip(cluster.directory(), topology, host));
         let pooler = scope.spawn(|| {
@@ -363,11 +303,9 @@ fn process_status(table: &ProcessTable, host: &Host, kind: ProcessKind) -> Proce
 fn etcd_status(cluster: &LocalCluster, host: &Host) -> Option<EtcdStatus> {
     let endpoint = cluster.endpoint(host, cluster.topology().ports.etcd_client);
     let member = etcd_leader::member_status(&endpoint, REQUEST_TIMEOUT).ok()?;
-    // `/health` performs a quorum read.
-    let health = get(&endpoint, "/health", REQUEST_TIMEOUT);
     Some(EtcdStatus {
         leads: member.is_leader(),
-        has_quorum: health.is_ok_and(|response| response.status == 200),
+        has_quorum: endpoint.has_quorum(),
         sentinel_rests: member.is_leader()
             && has_key(
                 &etcd_access::with_root_token(endpoint, &cluster.directory().join("secrets")),
@@ -386,71 +324,6 @@ fn has_key(endpoint: &Endpoint, key: &str) -> bool {
         response
             .json(endpoint)
             .is_ok_and(|body| body.get("count").is_some())
-    })
-}
-
-fn postgres_status(cluster: &LocalCluster, host: &Host) -> Option<PostgresStatus> {
-    let endpoint = cluster.endpoint(host, cluster.topology().ports.patroni);
-    let response = get(&endpoint, "/patroni", REQUEST_TIMEOUT)
-        .ok()?
-        .json(&endpoint)
-        .ok()?;
-    let text = |name: &str| {
-        response
-            .get(name)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-            .to_owned()
-    };
-    let flag = |name: &str| response.get(name).and_then(Value::as_bool).unwrap_or(false);
-    let position = |name: &str| response.pointer(&format!("/xlog/{name}")).and_then(Value::as_u64);
-    Some(PostgresStatus {
-        role: text("role"),
-        state: text("state"),
-        streaming: text("replication_state") == "streaming",
-        synchronous: flag("quorum_standby") || flag("sync_standby"),
-        timeline: response.get("timeline").and_then(Value::as_u64),
-        position_bytes: position("location").or_else(|| position("received_location")),
-        lag_bytes: None,
-        paused: flag("pause"),
-    })
-}
-
-fn node_status(cluster: &LocalCluster, host: &Host) -> Option<NodeStatus> {
-    let endpoint = cluster.endpoint(host, cluster.topology().ports.node);
-    let response = get(&endpoint, "/status", REQUEST_TIMEOUT).ok()?;
-    let response = response.json(&endpoint).ok()?;
-    // As everywhere in the API, 64-bit numbers are encoded as strings.
-    let number = |name: &str| response.get(name).and_then(Value::as_str)?.parse().ok();
-    let text = |name: &str| response.get(name).and_then(Value::as_str).map(str::to_owned);
-    Some(NodeStatus {
-        role: text("role")?,
-        writer: text("writer").map(HostName),
-        epoch: number("epoch")?,
-        height: number("height")?,
-        indexed: number("indexed")?,
-        lag_blocks: None,
-        serves: get(&endpoint, "/readyz", REQUEST_TIMEOUT).is_ok_and(|response| response.status == 200),
-        reason: text("reason").unwrap_or_default(),
-    })
-}
-
-fn projection_status(cluster: &LocalCluster, host: &Host) -> Option<ProjectionStatus> {
-    let endpoint = cluster.endpoint(host, cluster.topology().ports.projection);
-    let response = get(&endpoint, "/metrics", REQUEST_TIMEOUT).ok()?;
-    let text = String::from_utf8(response.body).ok()?;
-    let metric = |name: &str| {
-        let name = format!("shanraq_projection_{name} ");
-        let value = text.lines().find_map(|line| line.strip_prefix(&name))?;
-        value.parse::<f64>().ok()
-    };
-    let active = metric("active")? == 1.0;
-    let height = metric("height")?;
-    Some(ProjectionStatus {
-        active,
-        height: active.then_some(height as u64),
-        lag_blocks: None,
-        lag_seconds: metric("lag_seconds").filter(|lag| active && lag.is_finite()),
     })
 }
 
@@ -474,7 +347,7 @@ fn set_block_lag(hosts: &mut [HostStatus], writer: Option<&HostName>) {
 fn set_wal_lag(hosts: &mut [HostStatus]) {
     let servers = hosts.iter().filter_map(|host| host.postgres.as_ref());
     let primary_position = servers
-        .filter(|p| p.role == "primary" && p.state == "running")
+        .filter(|p| p.is_running_primary())
         .filter_map(|p| p.position_bytes)
         .max();
     for server in hosts.iter_mut().filter_map(|host| host.postgres.as_mut()) {

@@ -8,13 +8,12 @@ use crate::announcement::Announcement;
 use crate::credentials::operator_token;
 use crate::data_keys::{ReportError, wait_until_loaded};
 use crate::etcd_access::{EtcdAccess, endpoint_error, requires_auth};
-use crate::firewall;
 use crate::health_check::{HealthChecker, REQUEST_TIMEOUT};
 use crate::http::{self, Endpoint};
 use crate::mail::MailProblems;
 use crate::patroni_config::{self, Mode};
 use crate::plan::{self, Observed, Step};
-use crate::{ClusterError, HostManager, operator_credentials};
+use crate::{ClusterError, HostManager, firewall, operator_credentials};
 use connect::Tls;
 use serde_json::{Value, json};
 use std::fs::File;
@@ -141,7 +140,11 @@ pub fn roll_out_with(
             EtcdAccess::open(cluster, secrets_dir, secrets.etcd.as_ref())?.enforce_auth()?;
         }
     }
-    let corrected = patroni_config::reconcile(&topology, secrets_dir, &secrets, Mode::Correct)?;
+    let comparison = patroni_config::reconcile(&topology, secrets_dir, &secrets, Mode::Correct)?;
+    for line in &comparison.skipped {
+        eprintln!("warning: {line}");
+    }
+    let corrected = comparison.differences;
     for line in &corrected {
         progress(&format!("{line}; corrected"));
     }

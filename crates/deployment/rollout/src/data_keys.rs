@@ -4,7 +4,7 @@ use crate::ClusterError;
 use crate::apply::ProgressCallback;
 use crate::health_check::HealthChecker;
 use crate::http::{self, Endpoint};
-use crate::pods::poll_until;
+use crate::pods::replacement::poll_until;
 use connect::Tls;
 use std::collections::BTreeMap;
 use std::path::Path;

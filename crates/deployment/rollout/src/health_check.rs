@@ -4,11 +4,9 @@ use crate::http::{self, Endpoint, speaks_postgres};
 use crate::{ClusterError, operator_credentials, operator_token};
 use connect::{Address, Tls, Token};
 use std::path::Path;
-use std::time::Duration;
 use topology::{Host, ProcessKind, Topology, host_port};
 
-/// Long enough for a TLS handshake with a saturated node, which must not be reported as down.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+pub use crate::probes::REQUEST_TIMEOUT;
 
 /// Runs health checks against a cluster's services.
 pub struct HealthChecker<'a> {
@@ -32,9 +30,8 @@ impl<'a> HealthChecker<'a> {
         let monitor_ports = self.topology.monitor().ports;
         let responds = |port, path| self.responds_ok(host, port, path, tls);
         Some(match kind {
-            // This endpoint performs a quorum read.
-            ProcessKind::Etcd => responds(ports.etcd_client, "/health"),
-            ProcessKind::GlobalEtcd => responds(ports.global_etcd_client, "/health"),
+            ProcessKind::Etcd => self.endpoint(host, ports.etcd_client, tls).has_quorum(),
+            ProcessKind::GlobalEtcd => self.endpoint(host, ports.global_etcd_client, tls).has_quorum(),
             // A relay listens only on its pod's loopback interface.
             ProcessKind::Haproxy if self.topology.is_relay_only(host) => return None,
             ProcessKind::Haproxy => responds(ports.balancer_health, "/healthz"),
@@ -79,12 +76,11 @@ impl<'a> HealthChecker<'a> {
 
     /// Whether a host's node reports that it is the writer.
     pub fn is_writer(&self, host: &Host, tls: &Tls) -> bool {
-        self.responds_ok(host, self.topology.ports.node, "/readyz?role=writer", tls)
+        self.endpoint(host, self.topology.ports.node, tls).is_writer()
     }
 
     pub fn responds_ok(&self, host: &Host, port: u16, path: &str, tls: &Tls) -> bool {
-        let endpoint = self.endpoint(host, port, tls);
-        http::get(&endpoint, path, REQUEST_TIMEOUT).is_ok_and(|response| response.status == 200)
+        self.endpoint(host, port, tls).responds_ok(path)
     }
 
     pub fn endpoint(&self, host: &Host, port: u16, tls: &Tls) -> Endpoint {

@@ -26,6 +26,7 @@ mod plan;
 mod pods;
 mod postgres_upgrade;
 pub mod preview;
+pub mod probes;
 mod regions;
 mod rejoin;
 pub mod remote_status;

@@ -26,14 +26,22 @@ pub(crate) enum Mode {
     Correct,
 }
 
-/// One line for each difference in any PostgreSQL cluster of the topology.
+/// The result for all PostgreSQL clusters of a topology.
+#[derive(Default)]
+pub(crate) struct Comparison {
+    /// One line for each difference.
+    pub differences: Vec<String>,
+    /// One line for each cluster whose etcd is down. A change of files must be possible all the same.
+    pub skipped: Vec<String>,
+}
+
 pub(crate) fn reconcile(
     topology: &Topology,
     secrets_dir: &Path,
     secrets: &Secrets,
     mode: Mode,
-) -> Result<Vec<String>, ClusterError> {
-    let mut lines = Vec::new();
+) -> Result<Comparison, ClusterError> {
+    let mut comparison = Comparison::default();
     for host in topology.hosts_with(Role::Postgres) {
         let site = topology.site_of(host);
         if site
@@ -43,24 +51,21 @@ pub(crate) fn reconcile(
         {
             let etcd = EtcdAccess::open(&site, secrets_dir, secrets.etcd.as_ref());
             let drift = match etcd.and_then(|etcd| reconcile_cluster(&etcd, &site, host, mode)) {
-                // A change of files must be possible while etcd is down.
                 Err(error @ ClusterError::Endpoint { .. }) => {
-                    eprintln!(
-                        "warning: Patroni's settings for {} were not compared: {error}",
-                        host.name
-                    );
+                    let line = format!("Patroni's settings for {} were not compared: {error}", host.name);
+                    comparison.skipped.push(line);
                     continue;
                 }
                 result => result?,
             };
-            lines.extend(
+            comparison.differences.extend(
                 drift
                     .iter()
                     .map(|it| format!("Patroni's settings for {}: {it}", host.name)),
             );
         }
     }
-    Ok(lines)
+    Ok(comparison)
 }
 
 fn reconcile_cluster(

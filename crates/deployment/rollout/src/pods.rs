@@ -8,25 +8,24 @@
 
 mod kubectl;
 pub(crate) mod objects;
+pub(crate) mod replacement;
 pub(crate) mod sets;
 
-use crate::ClusterError;
-use crate::Systemd;
 use crate::apply::{ProgressCallback, roll_out_with};
 use crate::remote_status::{observe_remote, wait_until_healthy};
 use crate::request_stats::RequestStats;
 use crate::schema::psql;
+use crate::{ClusterError, Systemd};
 use kubectl::Kubectl;
 use objects::Objects;
-use sets::StatefulSets;
+use replacement::{Pods, poll_until};
+use sets::{Pod, StatefulSets};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use topology::{Role, Secrets, Topology};
 
 /// Generous, so that a rollback does not give up early.
 const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(300);
-/// Not shorter, because each poll starts a `kubectl` process and queries Kubernetes.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A rollout to the pods of a cluster, with its timeouts.
 pub struct PodRollout<'a> {
@@ -199,7 +198,7 @@ impl PodRollout<'_> {
         baseline: &RequestStats,
         progress: ProgressCallback<'_>,
     ) -> Result<(), ClusterError> {
-        self.replace_pods(desired, self.health_timeout, &mut |pod| {
+        self.replace_pods(desired, &mut |pod| {
             wait_until_healthy(self.topology, self.secrets_dir, self.health_timeout)?;
             let current = RequestStats::measure(self.topology, self.secrets_dir, self.watch_duration)?;
             if let Some(degradation) = current.degradation_from(baseline) {
@@ -218,26 +217,17 @@ impl PodRollout<'_> {
     fn replace_pods(
         &self,
         objects: &Objects,
-        timeout: Duration,
         verify: &mut dyn FnMut(&str) -> Result<(), ClusterError>,
     ) -> Result<(), ClusterError> {
-        let kubectl = self.kubectl();
-        kubectl.apply(&objects.with_updates_paused())?;
-        let sets = self.wait_for_sets(timeout, StatefulSets::unobserved_changes)?;
-        // Replace unready pods first: the others would wait for them, and they serve nothing.
-        for pod in sets.outdated().filter(|pod| !pod.is_ready) {
-            kubectl.delete("pod", &pod.name)?;
-        }
-        loop {
-            let sets = self.wait_for_sets(timeout, StatefulSets::problems)?;
-            let status = observe_remote(self.topology, self.secrets_dir)?;
-            let Some(pod) = sets.next_to_replace(&[status.writer, status.primary]) else {
-                return kubectl.apply(&objects.with_updates_resumed());
-            };
-            kubectl.delete("pod", &pod.name)?;
-            self.wait_for_sets(timeout, StatefulSets::problems)?;
-            verify(&pod.name)?;
-        }
+        self.kubectl().apply(&objects.with_updates_paused())?;
+        self.replace_unready_pods(&mut |_| ())?;
+        let observe = || observe_remote(self.topology, self.secrets_dir).map(Some);
+        self.replace_in_turn(observe, |pod, _| {
+            self.remove(pod)?;
+            self.wait_for_pods(StatefulSets::problems)?;
+            verify(&pod.name)
+        })?;
+        self.kubectl().apply(&objects.with_updates_resumed())
     }
 
     /// Rolls back if possible, and returns an error that describes the outcome.
@@ -275,45 +265,28 @@ impl PodRollout<'_> {
         for set in desired.sets_missing_from(&previous.objects) {
             self.kubectl().delete("statefulset", set)?;
         }
-        self.replace_pods(&previous.objects, ROLLBACK_TIMEOUT, &mut |pod| {
+        let patient = Self {
+            health_timeout: ROLLBACK_TIMEOUT,
+            ..*self
+        };
+        patient.replace_pods(&previous.objects, &mut |pod| {
             progress(&format!("{pod} is rolled back"));
             Ok(())
         })?;
         wait_until_healthy(&previous.topology, self.secrets_dir, ROLLBACK_TIMEOUT)
     }
-
-    /// Polls the pods until `find_problems` returns none.
-    fn wait_for_sets(
-        &self,
-        timeout: Duration,
-        find_problems: fn(&StatefulSets) -> Vec<String>,
-    ) -> Result<StatefulSets, ClusterError> {
-        poll_until(timeout, || {
-            let sets = self.kubectl().stateful_sets(&self.topology.name)?;
-            let problems = find_problems(&sets);
-            Ok(problems
-                .is_empty()
-                .then_some(sets)
-                .ok_or_else(|| problems.join("; ")))
-        })
-    }
 }
 
-/// Retries until `attempt` yields a value instead of a reason to wait. Errors are retried too, because
-/// Kubernetes may be briefly unavailable.
-pub(crate) fn poll_until<T>(
-    timeout: Duration,
-    mut attempt: impl FnMut() -> Result<Result<T, String>, ClusterError>,
-) -> Result<T, ClusterError> {
-    let started = Instant::now();
-    loop {
-        match attempt().unwrap_or_else(|error| Err(error.to_string())) {
-            Ok(found) => return Ok(found),
-            Err(problems) if started.elapsed() > timeout => {
-                let seconds = timeout.as_secs();
-                return Err(ClusterError::Timeout { seconds, problems });
-            }
-            Err(_) => std::thread::sleep(POLL_INTERVAL),
-        }
+impl Pods for PodRollout<'_> {
+    fn timeout(&self) -> Duration {
+        self.health_timeout
+    }
+
+    fn list_sets(&self) -> Result<Result<StatefulSets, ClusterError>, ClusterError> {
+        self.kubectl().stateful_sets(&self.topology.name).map(Ok)
+    }
+
+    fn remove(&self, pod: &Pod) -> Result<(), ClusterError> {
+        self.kubectl().delete("pod", &pod.name)
     }
 }

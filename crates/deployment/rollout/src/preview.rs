@@ -79,7 +79,9 @@ pub fn apply(
     // The files' differences are worth showing while etcd is down.
     let drift = patroni_config::reconcile(&topology, &copied_dir, &secrets, Mode::Preview);
     lines.extend(
-        drift.unwrap_or_else(|error| vec![format!("Patroni's settings cannot be compared: {error}")]),
+        drift
+            .map(|it| [it.differences, it.skipped].concat())
+            .unwrap_or_else(|error| vec![format!("Patroni's settings cannot be compared: {error}")]),
     );
     Ok(lines)
 }

@@ -72,7 +72,10 @@ impl Membership<'_> {
 fn wait_for_member(topology: &Topology, secrets_dir: &Path, host: &Host) -> Result<(), ClusterError> {
     let (checker, tls) = HealthChecker::open(topology, secrets_dir)?;
     let started = Instant::now();
-    while !checker.responds_ok(host, topology.ports.etcd_client, "/health", &tls) {
+    while !checker
+        .endpoint(host, topology.ports.etcd_client, &tls)
+        .has_quorum()
+    {
         if started.elapsed() > HEALTH_TIMEOUT {
             return Err(ClusterError::Timeout {
                 seconds: HEALTH_TIMEOUT.as_secs(),

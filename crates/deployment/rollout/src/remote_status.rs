@@ -3,7 +3,6 @@
 //! This module must not need a login on any host.
 
 use crate::health_check::{HealthChecker, REQUEST_TIMEOUT};
-use crate::http::get;
 use crate::{ClusterError, FirewallState};
 use connect::Tls;
 use serde::Serialize;
@@ -246,7 +245,7 @@ fn check_host(checker: &HealthChecker<'_>, host: &Host, tls: &Tls) -> RemoteHost
         });
         let deep_health = scope.spawn(|| {
             runs(ProcessKind::Node)
-                .then(|| deep_health_failure(checker, host, tls))
+                .then(|| checker.endpoint(host, ports.node, tls).deep_health_failure())
                 .flatten()
         });
         let processes = checks.into_iter().map(|(process, serves)| RemoteProcessStatus {
@@ -263,15 +262,6 @@ fn check_host(checker: &HealthChecker<'_>, host: &Host, tls: &Tls) -> RemoteHost
             below: deep_health.join().expect("a health check does not panic"),
         }
     })
-}
-
-/// The failure that a node's deep health check reports: disk, clock, hash chain, keys or lag.
-fn deep_health_failure(checker: &HealthChecker<'_>, host: &Host, tls: &Tls) -> Option<String> {
-    let endpoint = checker.endpoint(host, checker.topology.ports.node, tls);
-    let response = get(&endpoint, "/healthz/deep", REQUEST_TIMEOUT).ok()?;
-    let body: Value = response.json(&endpoint).ok()?;
-    let detail = body["detail"].as_str().unwrap_or("no details given");
-    (response.status == 503).then(|| detail.to_owned())
 }
 
 fn host_problems(host: &RemoteHostStatus) -> Vec<String> {
@@ -320,8 +310,7 @@ fn exactly_one(
 /// Problems with the standbys, according to the primary's Patroni.
 fn standby_problems(checker: &HealthChecker<'_>, primary: &Host, tls: &Tls) -> Vec<String> {
     let endpoint = checker.endpoint(primary, checker.topology.ports.patroni, tls);
-    let cluster = get(&endpoint, "/cluster", REQUEST_TIMEOUT).and_then(|response| response.json(&endpoint));
-    let Ok(cluster) = cluster else {
+    let Some(cluster) = endpoint.probe_json("/cluster") else {
         return vec![format!(
             "{}: Patroni did not report the state of the standbys",
             primary.name

@@ -188,9 +188,7 @@ impl Monitor {
         let mut paged = self.receivers.iter().filter(gets_pages).peekable();
         paged.peek().is_some() && paged.all(|it| !it.mail.is_empty())
     }
-}
 
-impl Monitor {
     /// The path of a monitoring binary with this Debian name.
     #[must_use]
     pub fn program(&self, name: &str) -> PathBuf {

@@ -1,6 +1,6 @@
 //! Authorizes, validates and applies access changes. Each command is applied atomically.
 
-use crate::{ADMINISTRATOR, Access, Actor, Change, ChangeResult, Command, Key};
+use crate::{Access, Actor, Change, ChangeResult, Command, Key};
 use ledger::{ActorId, TimestampNs};
 use std::sync::Arc;
 
@@ -212,12 +212,6 @@ impl Access {
             .take(SWEEP_KEYS_MAX);
         let expired: Vec<String> = expired.map(|(_, id)| id.clone()).collect();
         expired.iter().for_each(|id| self.remove_key(id));
-    }
-
-    /// The names of all administrators, including disabled ones.
-    pub fn administrator_names(&self) -> impl Iterator<Item = &str> {
-        let administrators = self.actors.values().filter(|it| it.roles.contains(ADMINISTRATOR));
-        administrators.map(|it| it.name.as_str())
     }
 }
 

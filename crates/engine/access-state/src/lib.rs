@@ -14,6 +14,7 @@ mod apply;
 mod change;
 mod key;
 mod link;
+mod probe;
 mod reservation;
 mod result;
 mod snapshot;
@@ -22,6 +23,7 @@ pub use actor::{Actor, ActorKind, Credential, RoleName, is_valid_role_name, is_v
 pub use change::{Change, Command, PROBE, first_administrator_changes};
 pub use key::{Key, KeyVerifier, Session};
 pub use link::{is_link_kind, link_issuer_url};
+pub use probe::{PROBE_LEDGER, is_probe_account, is_probe_transfer, probe_accounts, probe_transfer_id};
 pub use result::ChangeResult;
 pub use snapshot::RestoreError;
 
@@ -33,6 +35,8 @@ use std::sync::Arc;
 pub const ADMINISTRATOR: &str = "administrator";
 /// The role that manages permissions but cannot move money.
 pub const SECURITY_OFFICER: &str = "security_officer";
+/// The prefix of the settings that each hold a token issuer, followed by its name.
+pub const ISSUER_SETTING_PREFIX: &str = "issuer.";
 
 /// The access control state as of some block. Cheap to clone, because unchanged data is shared.
 #[derive(Clone, Debug, Default)]

@@ -11,7 +11,7 @@ use crate::{
     Action, CaseClosure, CaseKind, Command, Content, Controls, Exception, ExternalSubject, Permit, Proposal,
     ProposalStatus, Setting,
 };
-use access::{Access, Change};
+use access_state::{Access, Change};
 use ledger::{ActorId, TimestampNs};
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl Proposal {
                     _ => true,
                 };
                 Some(Permit::Access {
-                    command: access::Command {
+                    command: access_state::Command {
                         actor: self.maker,
                         changes: changes.iter().filter(is_needed).cloned().collect(),
                     },

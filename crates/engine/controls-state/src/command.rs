@@ -62,7 +62,7 @@ pub enum Action {
         /// The documented exception that applies.
         exception: Exception,
         /// The only command that is exempt.
-        command: Option<access::Command>,
+        command: Option<access_state::Command>,
     },
     /// Reports the value of something that is stored outside the replicated state.
     Observe {

@@ -5,7 +5,7 @@ use crate::contract::ChangeKind;
 use crate::privacy::PrivacySetting;
 use crate::recovery::ReplayList;
 use crate::{APPROVER, ApprovalRules, AuditSettings, Controls};
-use access::{Access, ActorKind, Change, Key};
+use access_state::{Access, ActorKind, Change, Key};
 use ledger::{Events, Transfer};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -411,12 +411,14 @@ pub(crate) fn access_difference(access: &Access, change: &Change) -> Option<Diff
             credential,
             ..
         } => {
-            let describe =
-                |credential: Option<&access::Credential>| match (credential, access::link_issuer_url(kind)) {
-                    (None, _) => String::new(),
-                    (Some(link), Some(url)) => format!("subject {:?} at {url}", link.value),
-                    (Some(_), None) => kind.clone(),
-                };
+            let describe = |credential: Option<&access_state::Credential>| match (
+                credential,
+                access_state::link_issuer_url(kind),
+            ) {
+                (None, _) => String::new(),
+                (Some(link), Some(url)) => format!("subject {:?} at {url}", link.value),
+                (Some(_), None) => kind.clone(),
+            };
             let before = access
                 .actor_by_name(name)
                 .and_then(|user| user.credentials.get(kind));

@@ -1,7 +1,7 @@
 //! Remembers who owned each API key that was revoked or expires, so that the audit search can attribute its later use.
 
 use crate::Controls;
-use access::{Access, Change};
+use access_state::{Access, Change};
 use ledger::ActorId;
 
 impl Controls {

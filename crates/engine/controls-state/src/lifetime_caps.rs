@@ -41,7 +41,7 @@ mod tests {
     use crate::compliance::{CaseStep, ComplianceAction, Finding, Observation, Target};
     use crate::privacy::{LegalHold, PrivacyAction};
     use crate::{Action, CaseKind, Command};
-    use access::Access;
+    use access_state::Access;
     use ledger::TimestampNs;
 
     fn apply(controls: &mut Controls, action: Action) {

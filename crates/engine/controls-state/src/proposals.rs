@@ -1,10 +1,9 @@
 //! Proposals: requests that wait for a second person.
 
-use crate::content::{APPROVAL_ITEM, POLICIES_ITEM, user_item};
-use crate::content::{Operation, Setting};
+use crate::content::{APPROVAL_ITEM, Operation, POLICIES_ITEM, Setting, user_item};
 use crate::reviews::{HISTORY_ITEM, REVIEW_LIFETIME_NS, WaitKind};
 use crate::{Content, Controls, DAY_NS, Difference, Reason};
-use access::{Access, Change};
+use access_state::{Access, Change};
 use ledger::{ActorId, TimestampNs};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

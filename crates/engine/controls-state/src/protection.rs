@@ -5,7 +5,7 @@ use crate::contract::{Approval, ChangeKind};
 use crate::events::metadata_at;
 use crate::proposals::key_item;
 use crate::{APPROVER, Action, Command, Content, Controls, DAY_NS, Setting};
-use access::{Access, Change, ChangeResult};
+use access_state::{Access, Change, ChangeResult};
 use ledger::envelope::{PartyChange, Renewal, ciphertext};
 use ledger::{ActorId, Amount, CreateTransferResult, Events, TimestampNs, Transfer, TransferFlags};
 use serde::{Deserialize, Serialize};
@@ -60,7 +60,7 @@ pub enum GuardedCommand<'a> {
         is_refund: bool,
     },
     /// Access changes.
-    Access(&'a access::Command),
+    Access(&'a access_state::Command),
     /// A command of this state machine.
     Controls(&'a Command),
     /// A change that cannot become a proposal. Its contract says why, or that it is approved beforehand.
@@ -84,7 +84,7 @@ pub enum Permit {
     /// Access changes that were approved or are exempt.
     Access {
         /// The changes and their maker.
-        command: access::Command,
+        command: access_state::Command,
         /// Whether the maker was shown only half of any new key.
         has_split_secret: bool,
     },
@@ -404,7 +404,7 @@ impl Controls {
         &mut self,
         before: &Access,
         now: TimestampNs,
-        command: &access::Command,
+        command: &access_state::Command,
         result: ChangeResult,
     ) {
         let permit = self.take_permit(GuardedCommand::Access(command));
@@ -443,7 +443,7 @@ impl Controls {
 }
 
 /// Whether the key lets its holder set a new password and second factor without presenting the old ones.
-pub(crate) fn can_reset_login(owner: &access::Actor, key: &access::Key) -> bool {
+pub(crate) fn can_reset_login(owner: &access_state::Actor, key: &access_state::Key) -> bool {
     is_invitation(key) || key.session.is_none() && !owner.credentials.values().any(|it| it.proves_alone)
 }
 
@@ -465,7 +465,7 @@ fn is_protected(access: &Access, actor: u64, change: &Change) -> bool {
         Change::AddKey { key, .. } => {
             !is_own || user.is_some_and(|user| user.roles.contains(APPROVER) && can_reset_login(user, key))
         }
-        Change::SetCredential { kind, credential, .. } if access::is_link_kind(kind) => {
+        Change::SetCredential { kind, credential, .. } if access_state::is_link_kind(kind) => {
             credential.is_some() && (!is_own || user.is_some_and(|user| user.roles.contains(APPROVER)))
         }
         Change::SetCredential { .. } => !is_own,

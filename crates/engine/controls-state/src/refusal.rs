@@ -3,14 +3,13 @@
 use crate::cases::CASES_MAX;
 use crate::compliance::{ComplianceAction, ComplianceRefusal};
 use crate::content::{is_invitation, new_approvers};
-use crate::privacy::PrivacyAction;
-use crate::privacy::PrivacyRefusal;
+use crate::privacy::{PrivacyAction, PrivacyRefusal};
 use crate::protection::can_reset_login;
 use crate::{
     APPROVER, Action, CaseKind, Command, Content, Controls, Exception, NewProposal, Permit, Proposal,
     ProposalStatus, SECOND_NS, Setting,
 };
-use access::{ADMINISTRATOR, Access, Actor, ActorKind, Change, ChangeResult, Key, SECURITY_OFFICER};
+use access_state::{ADMINISTRATOR, Access, Actor, ActorKind, Change, ChangeResult, Key, SECURITY_OFFICER};
 use ledger::{ActorId, TimestampNs};
 use std::fmt;
 use std::sync::Arc;
@@ -389,7 +388,7 @@ fn check_second_factor(access: &Access, now: TimestampNs, actor: u64, session: &
     require(is_fresh, Refusal::StaleSecondFactor)
 }
 
-fn check_succeeds(access: &Access, now: TimestampNs, command: &access::Command) -> Result<(), Refusal> {
+fn check_succeeds(access: &Access, now: TimestampNs, command: &access_state::Command) -> Result<(), Refusal> {
     match access.clone().apply(now, command) {
         ChangeResult::Done => Ok(()),
         result => Err(Refusal::ChangeFails(result)),
@@ -411,7 +410,7 @@ fn is_privileged(access: &Access, change: &Change) -> bool {
             .iter()
             .any(|role| roles.contains(*role) && !has_role(role)),
         Change::SetCredential { kind, .. } => {
-            !access::is_link_kind(kind) || PRIVILEGED_ROLES.into_iter().any(has_role)
+            !access_state::is_link_kind(kind) || PRIVILEGED_ROLES.into_iter().any(has_role)
         }
         _ => true,
     }

@@ -5,7 +5,7 @@
 
 use crate::compliance::CaseStatus;
 use crate::{Content, Controls, DAY_NS, GuardedCommand, Proposal, ProposalStatus, Reason, Refusal};
-use access::Access;
+use access_state::Access;
 use ledger::{ActorId, Events, TimestampNs, Transfer, TransferId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -248,10 +248,7 @@ mod tests {
     fn with_proposal(reason: Reason, wait: WaitKind) -> Controls {
         let (mut controls, access) = (Controls::default(), Access::default());
         let content = Content::Transfers {
-            events: Events {
-                events: vec![Transfer::default()],
-                metadata: Vec::new(),
-            },
+            events: fixtures::events(vec![Transfer::default()]),
             is_refund: false,
         };
         let review = NewProposal {

@@ -2,7 +2,7 @@
 
 use crate::compliance::{ComplianceSetting, Finding, LimitSubject};
 use crate::{ApprovalRules, Command, Controls, Setting};
-use access::Access;
+use access_state::Access;
 use ledger::TimestampNs;
 use std::fmt;
 

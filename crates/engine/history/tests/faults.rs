@@ -2,6 +2,7 @@
 
 use crate::support;
 
+use faulty_storage::{Fault, FaultyStorage, Operation};
 use history::{HistoryError, Options, Position, Reader, Writer};
 use ledger::{Archive, RowKind, RowNumber};
 use rand::rngs::StdRng;
@@ -12,7 +13,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
-use storage::faulty::{Fault, FaultyStorage, Operation};
 use storage::{FileSystem, Storage, StorageFile};
 use support::{Model, file_system, keys, run_jobs};
 

@@ -226,7 +226,7 @@ fn a_reset_leaves_an_empty_index() {
 #[test]
 fn flushes_grow_with_the_manifest() {
     use storage::Storage as _;
-    let disk = std::sync::Arc::new(storage::faulty::FaultyStorage::new(1));
+    let disk = std::sync::Arc::new(faulty_storage::FaultyStorage::new(1));
     let directory = std::path::Path::new("/history");
     disk.create_directory(directory).unwrap();
     let options = Options {

@@ -46,6 +46,7 @@ fn main() {
     let servers = Servers::start(&Options {
         standbys: arguments.servers - 1,
         wal_segment_mib: 16,
+        is_lean: false,
         settings: settings.map(str::to_owned).into(),
         directory: arguments.directory.clone(),
     });

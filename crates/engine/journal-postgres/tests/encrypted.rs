@@ -18,7 +18,7 @@ fn journal_works_over_tls_and_rejects_plaintext_and_untrusted_servers() {
     let paths = ca.write(certificate_directory.path(), &CertificateSpec::default());
     let server = &fixture.servers.primary;
     server.set_setting("ssl_min_protocol_version", "TLSv1.3");
-    server.enable_tls(&ca, &CertificateSpec::default());
+    server.enable_tls(|folder| _ = ca.write(folder, &CertificateSpec::default()));
     let rules = "local all all scram-sha-256\nhostssl all all 127.0.0.1/32 scram-sha-256\n";
     std::fs::write(server.data_directory.join("pg_hba.conf"), rules).unwrap();
     // Changing any setting triggers the reload of pg_hba.conf.
@@ -69,7 +69,7 @@ fn an_expected_name_replaces_the_host_name_but_not_the_ca() {
         uri: "shanraq:node/bank:ledger",
         ..CertificateSpec::default()
     };
-    server.enable_tls(&ca, &spec);
+    server.enable_tls(|folder| _ = ca.write(folder, &spec));
     let files = tempfile::tempdir().unwrap();
     for (name, ca) in [("own", &ca), ("other", &TestCa::new("somebody"))] {
         std::fs::write(files.path().join(name), &ca.pem).unwrap();

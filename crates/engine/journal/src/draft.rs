@@ -420,7 +420,7 @@ impl Draft {
         }
     }
 
-    fn put_access_command(&mut self, start: usize, command: &access::Command, code: u16) {
+    fn put_access_command(&mut self, start: usize, command: &access_state::Command, code: u16) {
         self.body.put_bytes(&command.encode());
         self.body.put_varint(code.into());
         self.event_count += 1;
@@ -428,7 +428,7 @@ impl Draft {
     }
 
     /// The entry fills a leaf, so that no proof of a transfer contains it.
-    fn put_controls_command(&mut self, start: usize, command: &controls::Command) {
+    fn put_controls_command(&mut self, start: usize, command: &controls_state::Command) {
         self.body.put_bytes(&command.encode());
         self.body.put_bytes(&command.attachment);
         self.leaves.add_group(start, EVENTS_PER_GROUP);

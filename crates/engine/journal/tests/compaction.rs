@@ -1,6 +1,7 @@
 //! Tests that compaction changes no block, whatever fails, and that old segments are read only when needed.
 
 use crate::common::{OPTIONS, TERM, directory, draft, fill_to_height, keys, memory_storage, open};
+use faulty_storage::{Fault, FaultRates, FaultyStorage, Operation};
 use journal::{
     CompactStatus, EncryptedBlock, Journal, JournalError, LocalJournal, LocalOptions, ReadOnlyJournal,
     SegmentCompactor, WalkSummary, walk,
@@ -10,7 +11,6 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 use storage::Storage;
-use storage::faulty::{Fault, FaultRates, FaultyStorage, Operation};
 
 fn segment(first_height: u64) -> PathBuf {
     directory().join(format!("{first_height:020}.segment"))

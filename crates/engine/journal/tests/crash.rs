@@ -4,10 +4,10 @@
 use crate::common;
 
 use common::{TERM, draft, is_as_written, memory_storage, open};
+use faulty_storage::{FaultRates, FaultyStorage};
 use journal::{AppendError, Journal};
 use ledger::Height;
 use std::sync::Arc;
-use storage::faulty::{FaultRates, FaultyStorage};
 
 /// The number of transfers in the block at `height`. Sizes range from one sector to more than a segment.
 fn transfer_count(height: u64) -> usize {

@@ -3,12 +3,12 @@
 use crate::common;
 
 use common::{OPTIONS, TERM, directory, draft, fill_to_height, keys, memory_storage, open};
+use faulty_storage::{Fault, FaultRates, FaultyStorage, Operation};
 use journal::{Damage, Journal, JournalError, LocalJournal, ShardId, WalkSummary, walk};
 use ledger::Height;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use storage::faulty::{Fault, FaultRates, FaultyStorage, Operation};
 use storage::{FileSystem, Storage};
 
 const PAGE_BYTES: usize = 4096;

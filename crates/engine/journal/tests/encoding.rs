@@ -2,7 +2,7 @@
 
 use crate::common;
 
-use access::{ActorKind, Change, ChangeResult, Key, KeyVerifier};
+use access_state::{ActorKind, Change, ChangeResult, Key, KeyVerifier};
 use common::{TERM, draft, keys, request};
 use journal::{
     Block, BlockDecryptor, BlockEncryptor, BlockHash, Command, Damage, DecodeError, DecodeErrorKind, Draft,
@@ -427,10 +427,7 @@ fn format_version_2_is_stable() {
         timestamp: TimestampNs(1_500),
         ..Transfer::default()
     };
-    let due = Events {
-        events: vec![transfer],
-        metadata: Vec::new(),
-    };
+    let due = fixtures::events(vec![transfer]);
     let applied = Results::Transfers(vec![CreateTransferResult::Created]);
     let cancelled = Results::Cancelled(vec![CancelTransferResult::TransferAlreadyApplied]);
     let entries = [
@@ -485,7 +482,7 @@ fn format_version_3_is_stable() {
     draft.set_rules_version(3);
     draft.push_entry(&Entry {
         timestamp: TimestampNs(3_000),
-        command: Command::Access(access::Command { actor: 7, changes }),
+        command: Command::Access(access_state::Command { actor: 7, changes }),
         results: Results::Access(ChangeResult::LastAdministrator),
     });
     let block = round_trip(&draft).unwrap();
@@ -503,13 +500,10 @@ fn refunds_and_documents_have_a_fixed_encoding_that_needs_rules_version_5() {
         attachment: [0xbb, 0xcc].into(),
     };
     let (actor, documents) = (ActorId(0), vec![document]);
-    let body = CommandBody::CreateTransfers(Events {
-        events: vec![Transfer {
-            amount: Amount(5),
-            ..Transfer::default()
-        }],
-        metadata: Vec::new(),
-    });
+    let body = CommandBody::CreateTransfers(fixtures::events(vec![Transfer {
+        amount: Amount(5),
+        ..Transfer::default()
+    }]));
     for (command, results, expected) in [
         (
             Command::Documents(records::Command { actor, documents }),

@@ -5,6 +5,7 @@ use crate::common;
 use common::{
     OPTIONS, TERM, directory, draft, fill_to_height, is_as_written, keys, memory_storage, open, request,
 };
+use faulty_storage::{Fault, Operation};
 use journal::{
     AppendError, Draft, Journal, JournalError, LocalJournal, LocalOptions, PrepareStatus, ShardId, Term,
     TransferRequest, WriterId,
@@ -12,7 +13,6 @@ use journal::{
 use ledger::{ActorId, Height, TimestampNs};
 use std::path::Path;
 use std::sync::Arc;
-use storage::faulty::{Fault, Operation};
 use storage::{DataKey, FileSystem, KeyId, KeyRing, Storage};
 
 #[test]

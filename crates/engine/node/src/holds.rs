@@ -65,10 +65,7 @@ impl HoldAgeTracker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ledger::{
-        Account, AccountId, ActorId, Amount, Command, CommandBody, Events, LedgerId, NoArchive, Outcome,
-        Transfer,
-    };
+    use ledger::{ActorId, Command, CommandBody, Events, NoArchive, Outcome, Transfer};
 
     fn apply(ledger: &mut Ledger, body: CommandBody) -> Outcome {
         let (mut outcome, actor) = (Outcome::default(), ActorId(0));
@@ -86,15 +83,9 @@ mod tests {
 
     fn transfer(id: u128, pending_id: u128, flags: TransferFlags) -> CommandBody {
         CommandBody::CreateTransfers(events(vec![Transfer {
-            id: TransferId(id),
             pending_id: TransferId(pending_id),
-            debit_account_id: AccountId(1),
-            credit_account_id: AccountId(2),
-            amount: Amount(1),
-            ledger: LedgerId(1),
-            code: ledger::Code(1),
             flags,
-            ..Transfer::default()
+            ..fixtures::transfer(id, 1)
         }]))
     }
 
@@ -102,12 +93,7 @@ mod tests {
     #[test]
     fn oldest_hold_matches_the_ledger_and_closed_holds_are_swept() {
         let mut ledger = Ledger::new();
-        let account = |id| Account {
-            id: AccountId(id),
-            ledger: LedgerId(1),
-            code: ledger::Code(1),
-            ..Account::default()
-        };
+        let account = fixtures::account;
         apply(
             &mut ledger,
             CommandBody::CreateAccounts(events(vec![account(1), account(2)])),

@@ -28,22 +28,12 @@ impl LentLedger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ledger::{
-        Account, ActorId, Code, Command, CommandBody, Events, LedgerId, NoArchive, Outcome, TimestampNs,
-    };
+    use ledger::{ActorId, Command, CommandBody, NoArchive, Outcome, TimestampNs};
 
     #[test]
     fn accounts_are_readable_only_while_the_ledger_is_lent() {
-        let account = Account {
-            id: AccountId(7),
-            ledger: LedgerId(1),
-            code: Code(1),
-            ..Account::default()
-        };
-        let body = CommandBody::CreateAccounts(Events {
-            events: vec![account],
-            metadata: Vec::new(),
-        });
+        let account = fixtures::account(7);
+        let body = CommandBody::CreateAccounts(fixtures::events(vec![account]));
         let (mut ledger, lent) = (Ledger::new(), LentLedger::default());
         let command = Command {
             actor: ActorId(1),

@@ -1,6 +1,6 @@
 //! The requests, replies and errors that the API and the command line exchange with a node.
 
-use access::{Change, ChangeResult};
+use access_state::{Change, ChangeResult};
 use history::FilterError;
 use ledger::{
     Account, AccountFlags, AccountId, AccountReply, ActorId, Balances, CancelTransferResult, Control,
@@ -45,7 +45,7 @@ pub enum RequestBody {
     /// Heartbeat from a holder of import locks.
     RenewImportLocks(u128),
     /// Apply a command of the controls, in the name of the request's actor.
-    Controls(Box<controls::Command>),
+    Controls(Box<controls_state::Command>),
     /// Check that the planned transfers of a payment file need no approval, or have it. Nothing is booked.
     CheckPaymentFile {
         /// The file's SHA-256 hash, in hexadecimal.
@@ -210,13 +210,13 @@ pub enum SubmitError {
     /// The request needs a second person. Nothing was done, except that it may have become a proposal.
     #[error("the request needs approval: {reason}")]
     ApprovalRequired {
-        reason: controls::Reason,
+        reason: controls_state::Reason,
         /// The number of the pending or rejected proposal that holds the request.
         proposal: Option<u64>,
     },
     /// The controls refuse the command. Nothing was done.
     #[error("{0}; nothing was done")]
-    ControlsRefused(controls::Refusal),
+    ControlsRefused(controls_state::Refusal),
     /// Screening is on, and the request could not be screened or must wait for a rescreen. Nothing was done.
     #[error("the request cannot be screened now; nothing was done")]
     ScreeningUnavailable,

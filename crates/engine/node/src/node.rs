@@ -48,7 +48,7 @@ use crate::{
     BackpressureLimits, NodeError, NodeOptions, NodeStatus, Preconditions, ReadError, Reply, Request,
     RequestBody, SubmitError, trial_balance,
 };
-use access::{Access, Change, ChangeResult};
+use access_state::{Access, Change, ChangeResult};
 use boxed_async::boxed;
 use history::Reader;
 use journal::{BlockReader, Term, WriterId};
@@ -500,7 +500,7 @@ impl Node {
 
     /// Approval, cases and the audit trail's settings as of this node's last final block.
     #[must_use]
-    pub fn controls(&self) -> Arc<controls::Controls> {
+    pub fn controls(&self) -> Arc<controls_state::Controls> {
         self.inner.shared.controls.load_full()
     }
 
@@ -508,6 +508,12 @@ impl Node {
     #[must_use]
     pub fn is_audit_enabled(&self) -> bool {
         self.inner.shared.controls.load().is_audit_enabled()
+    }
+
+    /// Whether a read waits until its audit record is durable. Cheaper than [`Node::controls`].
+    #[must_use]
+    pub fn has_durable_reads(&self) -> bool {
+        self.inner.shared.controls.load().audit_settings().durable_reads
     }
 
     /// Whether a credential or a network may be suspended. Cheaper than [`Node::controls`].

@@ -26,7 +26,7 @@ pub struct Preconditions {
     /// If set, a request that needs approval becomes a proposal instead of only being refused.
     pub proposer: Option<Proposer>,
     /// The exception under which these access changes need no approval.
-    pub exception: Option<controls::Exception>,
+    pub exception: Option<controls_state::Exception>,
     /// While screening is on, a request with metadata must have been screened against the current lists.
     pub screened: Option<Screened>,
     /// An encoded audit record, or nothing. This node's shard journals it before it acknowledges the request.
@@ -40,7 +40,7 @@ pub struct Preconditions {
 pub struct Screened {
     /// The revision of the lists and settings that was used.
     pub revision: u64,
-    pub findings: Vec<controls::compliance::Finding>,
+    pub findings: Vec<controls_state::compliance::Finding>,
 }
 
 /// The transfer for which the text of the one at `index` is screened. A void moves no money, but if it begins a chain,
@@ -74,12 +74,12 @@ pub fn increases(
     renewals(request).filter(|(_, mark)| mark.added.0 > 0)
 }
 
-/// What a proposal records besides its content; see [`controls::NewProposal`].
+/// What a proposal records besides its content; see [`controls_state::NewProposal`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Proposer {
     pub api_key: Option<String>,
     pub approver_part: Option<String>,
-    pub wait: controls::WaitKind,
+    pub wait: controls_state::WaitKind,
 }
 
 impl Preconditions {
@@ -97,7 +97,7 @@ impl Preconditions {
     pub(crate) fn begins_review(&self) -> bool {
         self.proposer
             .as_ref()
-            .is_some_and(|it| it.wait == controls::WaitKind::Review)
+            .is_some_and(|it| it.wait == controls_state::WaitKind::Review)
     }
 
     pub(crate) fn are_outdated<A: Archive>(&self, state: &State, history: &A) -> Result<bool, ArchiveFault> {

@@ -6,8 +6,8 @@
 
 use crate::IdempotencyMarkers;
 use aws_lc_rs::{constant_time, digest};
-use controls::compliance::Stamp;
-use controls::recovery::Stop;
+use controls_state::compliance::Stamp;
+use controls_state::recovery::Stop;
 use data_encoding::BASE64;
 use ledger::{
     Account, AccountId, CreateTransferResult, EncryptedMetadata, Events, LedgerDescription, TimestampNs,

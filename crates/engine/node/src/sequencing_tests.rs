@@ -7,16 +7,16 @@ use crate::recovery::{OpenJournal, ReadMode, recover};
 use crate::shared::INDEX_BACKLOG_MAX;
 use crate::shares::Share;
 use crate::{IdempotencyMarkers, NodeOptions, Reply, Request, RequestBody};
+use faulty_storage::FaultyStorage;
 use journal::Head;
 use ledger::{
-    Account, AccountFlags, AccountId, ActorId, Amount, Code, CreateTransferResult, Events, LedgerId,
-    RowNumber, TimestampNs, Transfer, TransferFlags, TransferId,
+    AccountFlags, AccountId, ActorId, CreateTransferResult, RowNumber, TimestampNs, Transfer, TransferFlags,
+    TransferId,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 use storage::Storage;
-use storage::faulty::FaultyStorage;
 
 /// A clock that advances only when the test moves it.
 struct ManualClock(AtomicU64);
@@ -104,16 +104,8 @@ impl SteppedNode {
 }
 
 fn create_two_accounts() -> RequestBody {
-    let account = |id| Account {
-        id: AccountId(id),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Account::default()
-    };
-    RequestBody::CreateAccounts(Events {
-        events: vec![account(1), account(2)],
-        metadata: Vec::new(),
-    })
+    let account = fixtures::account;
+    RequestBody::CreateAccounts(fixtures::events(vec![account(1), account(2)]))
 }
 
 fn create_hold() -> RequestBody {
@@ -125,22 +117,11 @@ fn create_hold() -> RequestBody {
 }
 
 fn transfer(id: u128) -> Transfer {
-    Transfer {
-        id: TransferId(id),
-        debit_account_id: AccountId(1),
-        credit_account_id: AccountId(2),
-        amount: Amount(5),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Transfer::default()
-    }
+    fixtures::transfer(id, 5)
 }
 
 fn transfers(events: Vec<Transfer>) -> RequestBody {
-    RequestBody::CreateTransfers(Events {
-        events,
-        metadata: Vec::new(),
-    })
+    RequestBody::CreateTransfers(fixtures::events(events))
 }
 
 #[test]

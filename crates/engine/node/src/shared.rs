@@ -11,7 +11,7 @@ use crate::outbox::Outbox;
 use crate::reads::StateRead;
 use crate::recent::RecentBlocks;
 use crate::recovery::Recovered;
-use access::Access;
+use access_state::Access;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use journal::Block;
 use ledger::Height;
@@ -59,7 +59,7 @@ pub struct SharedState {
     /// The documents and refunds as of the last final block.
     pub records: ArcSwap<Records>,
     /// The controls as of the last final block.
-    pub controls: ArcSwap<controls::Controls>,
+    pub controls: ArcSwap<controls_state::Controls>,
     /// The final blocks that the transparency log has not taken yet. Filled only while the audit trail is on.
     pub block_summaries: std::sync::Mutex<std::collections::VecDeque<crate::BlockSummary>>,
     /// Whether authentication is required even before the first administrator exists.

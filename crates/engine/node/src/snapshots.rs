@@ -290,7 +290,7 @@ fn file_key(key: &DataKey, salt: &[u8; 16]) -> DataKey {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use storage::faulty::FaultyStorage;
+    use faulty_storage::FaultyStorage;
 
     fn position_at(height: u64) -> SnapshotPosition {
         SnapshotPosition {

@@ -5,7 +5,7 @@
 
 use crate::RequestBody;
 use budget::{Budget, Fullness};
-use controls::compliance::{Compliance, Finding};
+use controls_state::compliance::{Compliance, Finding};
 use ledger::{Archive, ArchiveFault, TransferFlags};
 use records::Collection;
 use state::State;

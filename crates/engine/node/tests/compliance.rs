@@ -1,32 +1,19 @@
 //! Tests of what the sequencer does with freezes and hits.
 
-use crate::keys::{open, submit, transfers};
-use controls::compliance::{ComplianceAction, Finding, ListSummary, Target};
-use ledger::{Account, AccountId, ActorId, Code, CreateTransferResult, Events, LedgerId};
-use node::{Node, Preconditions, Reply, Request, RequestBody, Screened, Share, SubmitError};
+use crate::keys::submit;
+use crate::support::{open, transfers, two_accounts};
+use controls_state::compliance::{ComplianceAction, Finding, ListSummary, Target};
+use ledger::{AccountId, CreateTransferResult};
+use node::{Node, Preconditions, Reply, RequestBody, Screened, Share, SubmitError};
 use tempfile::TempDir;
 
 /// A node with the accounts 1 and 2, after these actions.
 async fn node_after(directory: &TempDir, actions: impl IntoIterator<Item = ComplianceAction>) -> Node {
     let node = open(directory.path());
-    let events = [1, 2]
-        .map(|id| Account {
-            id: AccountId(id),
-            ledger: LedgerId(1),
-            code: Code(1),
-            ..Account::default()
-        })
-        .to_vec();
-    let setup = [
-        RequestBody::ActivateRules(ledger::RULES_VERSION),
-        RequestBody::CreateAccounts(Events {
-            events,
-            metadata: Vec::new(),
-        }),
-    ];
+    let setup = [RequestBody::ActivateRules(ledger::RULES_VERSION), two_accounts()];
     let commands = actions
         .into_iter()
-        .map(|it| controls::Command::new(0, controls::Action::Compliance(it)));
+        .map(|it| controls_state::Command::new(0, controls_state::Action::Compliance(it)));
     for body in setup
         .into_iter()
         .chain(commands.map(|it| RequestBody::Controls(it.into())))
@@ -37,11 +24,7 @@ async fn node_after(directory: &TempDir, actions: impl IntoIterator<Item = Compl
 }
 
 async fn pay_twice(node: &Node, preconditions: Preconditions) -> Result<Reply, SubmitError> {
-    let request = Request {
-        actor: ActorId(0),
-        body: transfers(1..3, 1),
-        deadline: None,
-    };
+    let request = crate::support::request(transfers(1..3, 1));
     node.submit_for(Share::default(), request, Some(preconditions))
         .unwrap()
         .await
@@ -125,7 +108,7 @@ async fn at_the_cap_of_cases_only_the_payment_with_the_hit_is_refused_and_a_resc
         };
         100_001
     ]);
-    let command = controls::Command::new(0, controls::Action::Compliance(holder));
+    let command = controls_state::Command::new(0, controls_state::Action::Compliance(holder));
     submit(&node, RequestBody::Controls(command.into()), None)
         .await
         .unwrap();

@@ -1,185 +1,23 @@
 //! Tests of following and promotion, on an in-memory journal shared by several nodes.
 
-use journal::{
-    AppendError, Block, BlockDecryptor, BlockEncryptor, BlockReader, BlockScan, Draft, Head, Journal,
-    JournalError, ShardId, Term, WriterId,
-};
-use ledger::{
-    Account, AccountId, ActorId, Amount, Code, Events, Height, LedgerId, TimestampNs, Transfer, TransferId,
-};
+use crate::memory_journal::{HookedWriter, LaggingReader, MemoryJournal, MemoryWriter, UnreadableWriter};
+use crate::support::{request, transfers, two_accounts};
+use journal::{AppendError, Block, BlockReader, Journal, JournalError, Term, WriterId};
+use ledger::{AccountId, Height, TimestampNs, TransferId};
 use node::{
-    Clock, IdempotencyMarkers, Node, NodeError, NodeOptions, ReadError, RecoverySource, Reply, Request,
-    RequestBody, Share, SubmitError, SystemClock,
+    Clock, IdempotencyMarkers, Node, NodeError, NodeOptions, ReadError, RecoverySource, Reply, RequestBody,
+    Share, SubmitError, SystemClock,
 };
 use std::future::{Future, poll_fn};
 use std::path::Path;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::mpsc;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, mpsc};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use storage::{FileSystem, KeyRing};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// An in-memory journal whose blocks are all final.
-#[derive(Default)]
-struct MemoryJournal(Mutex<Vec<Block>>);
-
-impl MemoryJournal {
-    fn blocks(&self) -> Vec<Block> {
-        self.0.lock().unwrap().clone()
-    }
-}
-
-impl BlockReader for MemoryJournal {
-    fn head(&self) -> Height {
-        Height(self.blocks().len() as u64)
-    }
-
-    fn read(&self, height: Height) -> Result<Block, JournalError> {
-        let index = height.0.checked_sub(1).map(|index| index as usize);
-        let block = index.and_then(|index| self.blocks().get(index).cloned());
-        block.ok_or(JournalError::NoBlock {
-            height,
-            head: self.head(),
-        })
-    }
-
-    fn scan(&self, from: Height) -> BlockScan<'_> {
-        let blocks = self.blocks().into_iter().skip(from.0 as usize - 1);
-        Box::new(blocks.map(Ok))
-    }
-}
-
-/// A writer of the in-memory journal. Like a real one, it continues from other writers' blocks when its term
-/// begins.
-struct MemoryWriter {
-    store: Arc<MemoryJournal>,
-    keys: KeyRing,
-    encryptor: BlockEncryptor,
-    head: Head,
-}
-
-impl MemoryWriter {
-    fn new(store: &Arc<MemoryJournal>, keys: &KeyRing) -> Self {
-        Self {
-            store: store.clone(),
-            keys: keys.clone(),
-            encryptor: BlockEncryptor::new(keys, ShardId(0)),
-            head: Head::default(),
-        }
-    }
-}
-
-impl Journal for MemoryWriter {
-    fn head(&self) -> Head {
-        self.head
-    }
-
-    fn begin_term(&mut self, writer: WriterId, now: TimestampNs) -> Result<Term, AppendError> {
-        let last = self.store.blocks().pop();
-        self.head = last.as_ref().map(Head::from_block).unwrap_or_default();
-        let epoch = self.head.epoch + 1;
-        let term = Term { epoch, writer };
-        self.append(term, &mut journal::epoch_draft(now, last.as_ref()))?;
-        Ok(term)
-    }
-
-    fn append(&mut self, term: Term, draft: &mut Draft) -> Result<Head, AppendError> {
-        if self.store.head() != self.head.height {
-            return Err(AppendError::SteppedDown);
-        }
-        let mut encrypted = Vec::new();
-        let header = self.encryptor.encrypt(&self.head, term, draft, &mut encrypted);
-        let ciphertext = &mut encrypted[journal::HEADER_BYTES..];
-        let block = BlockDecryptor::new(self.keys.clone())
-            .decrypt(&header, ciphertext)
-            .unwrap();
-        self.head = Head::from_block(&block);
-        self.store.0.lock().unwrap().push(block);
-        draft.clear();
-        Ok(self.head)
-    }
-
-    fn reader(&self) -> Arc<dyn BlockReader> {
-        self.store.clone()
-    }
-}
-
-/// A reader that exposes blocks only up to `visible_height`, like one whose view of finality lags.
-struct LaggingReader {
-    store: Arc<MemoryJournal>,
-    visible_height: AtomicU64,
-}
-
-impl BlockReader for LaggingReader {
-    fn head(&self) -> Height {
-        self.store
-            .head()
-            .min(Height(self.visible_height.load(Ordering::SeqCst)))
-    }
-
-    fn read(&self, height: Height) -> Result<Block, JournalError> {
-        let head = self.head();
-        if height > head {
-            return Err(JournalError::NoBlock { height, head });
-        }
-        self.store.read(height)
-    }
-
-    fn scan(&self, from: Height) -> BlockScan<'_> {
-        let count = (self.head().0 + 1).saturating_sub(from.0);
-        Box::new(self.store.scan(from).take(count as usize))
-    }
-}
-
-/// A writer whose blocks are temporarily unreadable.
-struct UnreadableWriter(MemoryWriter);
-
-impl Journal for UnreadableWriter {
-    fn head(&self) -> Head {
-        self.0.head()
-    }
-
-    fn begin_term(&mut self, writer: WriterId, now: TimestampNs) -> Result<Term, AppendError> {
-        self.0.begin_term(writer, now)
-    }
-
-    fn append(&mut self, term: Term, draft: &mut Draft) -> Result<Head, AppendError> {
-        self.0.append(term, draft)
-    }
-
-    fn reader(&self) -> Arc<dyn BlockReader> {
-        Arc::new(BreakingReader(self.0.store.clone()))
-    }
-}
-
-/// A writer that calls a hook before each append.
-struct HookedWriter<F> {
-    writer: MemoryWriter,
-    before_append: F,
-}
-
-impl<F: FnMut() -> Result<(), AppendError> + Send> Journal for HookedWriter<F> {
-    fn head(&self) -> Head {
-        self.writer.head()
-    }
-
-    fn begin_term(&mut self, writer: WriterId, now: TimestampNs) -> Result<Term, AppendError> {
-        self.writer.begin_term(writer, now)
-    }
-
-    fn append(&mut self, term: Term, draft: &mut Draft) -> Result<Head, AppendError> {
-        (self.before_append)()?;
-        self.writer.append(term, draft)
-    }
-
-    fn reader(&self) -> Arc<dyn BlockReader> {
-        self.writer.reader()
-    }
-}
 
 /// A writer whose journal is full while `is_full` is set.
 fn fillable_writer(fixture: &Fixture, is_full: &Arc<AtomicBool>) -> Box<dyn Journal> {
@@ -191,34 +29,6 @@ fn fillable_writer(fixture: &Fixture, is_full: &Arc<AtomicBool>) -> Box<dyn Jour
             false => Ok(()),
         },
     })
-}
-
-/// A reader whose connection breaks after one block.
-struct BreakingReader(Arc<MemoryJournal>);
-
-impl BreakingReader {
-    fn error() -> JournalError {
-        JournalError::Io {
-            action: "read",
-            path: "shelf".into(),
-            source: std::io::ErrorKind::ConnectionReset.into(),
-        }
-    }
-}
-
-impl BlockReader for BreakingReader {
-    fn head(&self) -> Height {
-        self.0.head()
-    }
-
-    fn read(&self, _: Height) -> Result<Block, JournalError> {
-        Err(Self::error())
-    }
-
-    fn scan(&self, from: Height) -> BlockScan<'_> {
-        let first_block = self.0.scan(from).take(1);
-        Box::new(first_block.chain(std::iter::once_with(|| Err(Self::error()))))
-    }
 }
 
 /// A shared journal and a directory for the nodes' files.
@@ -271,40 +81,15 @@ fn options(directory: &Path) -> NodeOptions {
 }
 
 async fn call(node: &Node, body: RequestBody) -> Result<Reply, SubmitError> {
-    let (actor, deadline) = (ActorId(0), None);
-    node.submit_and_wait(Request {
-        actor,
-        body,
-        deadline,
-    })
-    .await
+    node.submit_and_wait(request(body)).await
 }
 
 async fn create_accounts(node: &Node) {
-    let account = |id| Account {
-        id: AccountId(id),
-        ledger: LedgerId(1),
-        code: Code(10),
-        ..Account::default()
-    };
-    let (events, metadata) = (vec![account(1), account(2)], Vec::new());
-    call(node, RequestBody::CreateAccounts(Events { events, metadata }))
-        .await
-        .unwrap();
+    call(node, two_accounts()).await.unwrap();
 }
 
 fn payments(ids: std::ops::Range<u128>) -> RequestBody {
-    let transfer = |id| Transfer {
-        id: TransferId(id),
-        debit_account_id: AccountId(1),
-        credit_account_id: AccountId(2),
-        amount: Amount(5),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Transfer::default()
-    };
-    let (events, metadata) = (ids.map(transfer).collect(), Vec::new());
-    RequestBody::CreateTransfers(Events { events, metadata })
+    transfers(ids, 5)
 }
 
 async fn pay(node: &Node, ids: std::ops::Range<u128>) -> Result<Reply, SubmitError> {
@@ -425,11 +210,7 @@ async fn idempotency_keys_survive_a_change_of_writer() {
             key: TransferId(900),
             request: TransferId(request_marker),
         };
-        let request = Request {
-            actor: ActorId(0),
-            body: payments(id..id + 1),
-            deadline: None,
-        };
+        let request = crate::support::request(payments(id..id + 1));
         node.submit_for(Share::default(), request, Some(markers.into()))
             .unwrap()
             .await

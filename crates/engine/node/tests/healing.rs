@@ -1,10 +1,8 @@
 //! Regression tests for bugs that the simulator found, on a real disk with the node's real threads.
 
-use ledger::{
-    Account, AccountId, ActorId, Amount, Code, CreateTransferResult, Events, Height, LedgerId, Transfer,
-    TransferId,
-};
-use node::{Node, NodeError, NodeOptions, Reply, Request, RequestBody};
+use crate::support::{call, open, options, stop, two_accounts};
+use ledger::{CreateTransferResult, Height, LedgerId, TransferId};
+use node::{Node, NodeError, RequestBody};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -18,63 +16,14 @@ const TRIAL_BALANCE_SAMPLES: usize = 150;
 /// The number of concurrent clients.
 const CLIENT_COUNT: u128 = 64;
 
-pub fn options(directory: &Path) -> NodeOptions {
-    NodeOptions {
-        snapshot_rows: 100,
-        index_flush_rows: 64,
-        segment_bytes: 1 << 20,
-        disk_reserve_bytes: 0,
-        ..NodeOptions::new(directory)
-    }
-}
-
-fn open(directory: &Path) -> Node {
-    Node::open(&options(directory), |_, _| {}).expect("the node opens")
-}
-
-pub async fn call(node: &Node, body: RequestBody) -> Reply {
-    let request = Request {
-        actor: ActorId(0),
-        body,
-        deadline: None,
-    };
-    node.submit_and_wait(request).await.expect("the node replies")
-}
-
 pub fn transfers(first_id: u128, count: u128) -> RequestBody {
-    let transfer = |id| Transfer {
-        id: TransferId(id),
-        debit_account_id: AccountId(1),
-        credit_account_id: AccountId(2),
-        amount: Amount(1),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Transfer::default()
-    };
-    RequestBody::CreateTransfers(Events {
-        events: (first_id..first_id + count).map(transfer).collect(),
-        metadata: Vec::new(),
-    })
+    crate::support::transfers(first_id..first_id + count, 1)
 }
 
 pub async fn open_with_accounts(directory: &Path) -> Node {
     let node = open(directory);
-    let account = |id| Account {
-        id: AccountId(id),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Account::default()
-    };
-    let accounts = Events {
-        events: vec![account(1), account(2)],
-        metadata: Vec::new(),
-    };
-    call(&node, RequestBody::CreateAccounts(accounts)).await;
+    call(&node, two_accounts()).await;
     node
-}
-
-pub fn stop(node: &Node) {
-    tokio::task::block_in_place(|| node.stop());
 }
 
 /// The total amount moved by the end of each block, computed from the feed alone.

@@ -1,55 +1,20 @@
 //! Tests of idempotency keys across node restarts, on a real disk.
 
-use ledger::{
-    Account, AccountId, ActorId, Amount, Code, CreateTransferResult, Events, LedgerId, Transfer, TransferId,
-};
-use node::{IdempotencyMarkers, Node, NodeOptions, Reply, Request, RequestBody, Share, SubmitError};
-use std::ops::Range;
-use std::path::Path;
+use crate::support::{open, transfers};
+use ledger::{Account, AccountId, Amount, Code, CreateTransferResult, LedgerId, TransferId};
+use node::{IdempotencyMarkers, Node, Reply, RequestBody, Share, SubmitError};
 use tempfile::TempDir;
-
-pub fn open(directory: &Path) -> Node {
-    // Low row thresholds evict ids from memory, so a restarted node must look them up in the index.
-    let options = NodeOptions {
-        snapshot_rows: 100,
-        index_flush_rows: 64,
-        segment_bytes: 1 << 20,
-        disk_reserve_bytes: 0,
-        ..NodeOptions::new(directory)
-    };
-    Node::open(&options, |_, _| {}).expect("the node opens")
-}
 
 pub async fn submit(
     node: &Node,
     body: RequestBody,
     markers: Option<IdempotencyMarkers>,
 ) -> Result<Reply, SubmitError> {
-    let request = Request {
-        actor: ActorId(0),
-        body,
-        deadline: None,
-    };
+    let request = crate::support::request(body);
     node.submit_for(Share::default(), request, markers.map(Into::into))
         .unwrap()
         .await
         .unwrap()
-}
-
-pub fn transfers(ids: Range<u128>, amount: u128) -> RequestBody {
-    let transfer = |id| Transfer {
-        id: TransferId(id),
-        debit_account_id: AccountId(1),
-        credit_account_id: AccountId(2),
-        amount: Amount(amount),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Transfer::default()
-    };
-    RequestBody::CreateTransfers(Events {
-        events: ids.map(transfer).collect(),
-        metadata: Vec::new(),
-    })
 }
 
 fn markers(key: u128, request: u128) -> Option<IdempotencyMarkers> {
@@ -77,10 +42,7 @@ async fn key_stays_bound_to_its_request_after_restarts_and_eviction() {
         code: Code(10),
         ..Account::default()
     };
-    let accounts = Events {
-        events: vec![account(1), account(2)],
-        metadata: Vec::new(),
-    };
+    let accounts = fixtures::events(vec![account(1), account(2)]);
     submit(&node, RequestBody::CreateAccounts(accounts), None)
         .await
         .unwrap();
@@ -125,11 +87,7 @@ async fn an_assigned_number_fails_the_precondition_that_its_account_is_missing()
     .await
     .unwrap();
     for (hash, expected) in [(7, Some(SubmitError::PreconditionFailed)), (8, None)] {
-        let request = Request {
-            actor: ActorId(0),
-            body: transfers(1..2, 1),
-            deadline: None,
-        };
+        let request = crate::support::request(transfers(1..2, 1));
         let preconditions = node::Preconditions {
             missing_accounts: vec![AccountId(hash)],
             ..Default::default()

@@ -1,10 +1,11 @@
 //! Tests of the node's public API on a real disk.
 
+use crate::support::{list_files_recursively, open, options, request, stop};
+use fixtures::transfer;
 use history::{Filter, Order};
 use ledger::{
-    Account, AccountFlags, AccountId, ActorId, Amount, Code, CreateAccountResult, CreateTransferResult,
-    EventMetadata, Events, Height, LedgerDescription, LedgerId, RowKind, TimestampNs, Transfer,
-    TransferFlags, TransferId,
+    Account, AccountFlags, AccountId, Amount, Code, CreateAccountResult, CreateTransferResult, EventMetadata,
+    Events, Height, LedgerDescription, LedgerId, RowKind, TimestampNs, Transfer, TransferFlags, TransferId,
 };
 use node::{
     AccountEntryFilter, Node, NodeError, NodeOptions, ReadError, Reply, Request, RequestBody, SubmitError,
@@ -16,20 +17,6 @@ use tempfile::TempDir;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn options(directory: &Path) -> NodeOptions {
-    NodeOptions {
-        snapshot_rows: 100,
-        index_flush_rows: 64,
-        segment_bytes: 1 << 20,
-        disk_reserve_bytes: 0,
-        ..NodeOptions::new(directory)
-    }
-}
-
-fn open(directory: &Path) -> Node {
-    Node::open(&options(directory), |_, _| {}).expect("the node opens")
-}
-
 fn account(id: u128) -> Account {
     Account {
         id: AccountId(id),
@@ -39,38 +26,12 @@ fn account(id: u128) -> Account {
     }
 }
 
-fn transfer(id: u128, amount: u128) -> Transfer {
-    Transfer {
-        id: TransferId(id),
-        debit_account_id: AccountId(1),
-        credit_account_id: AccountId(2),
-        amount: Amount(amount),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Transfer::default()
-    }
-}
-
-fn request(body: RequestBody) -> Request {
-    Request {
-        actor: ActorId(0),
-        body,
-        deadline: None,
-    }
-}
-
 fn accounts_request(events: Vec<Account>) -> Request {
-    request(RequestBody::CreateAccounts(Events {
-        events,
-        metadata: Vec::new(),
-    }))
+    request(RequestBody::CreateAccounts(fixtures::events(events)))
 }
 
 fn transfers_request(events: Vec<Transfer>) -> Request {
-    request(RequestBody::CreateTransfers(Events {
-        events,
-        metadata: Vec::new(),
-    }))
+    request(RequestBody::CreateTransfers(fixtures::events(events)))
 }
 
 async fn submit_transfers(node: &Node, events: Vec<Transfer>) -> Vec<CreateTransferResult> {
@@ -112,10 +73,6 @@ async fn posted_totals(node: &Node) -> (u128, u128) {
         found[0].account.balances.debits_posted.0,
         found[1].account.balances.credits_posted.0,
     )
-}
-
-fn stop(node: &Node) {
-    tokio::task::block_in_place(|| node.stop());
 }
 
 fn verify(directory: &Path) -> VerifyReport {
@@ -593,20 +550,6 @@ fn copy_directory(from: &Path, to: &Path) {
             }
         }
     }
-}
-
-fn list_files_recursively(directory: &Path) -> Vec<std::path::PathBuf> {
-    let mut files = Vec::new();
-    for entry in std::fs::read_dir(directory).unwrap() {
-        let entry = entry.unwrap();
-        if entry.file_type().unwrap().is_dir() {
-            files.extend(list_files_recursively(&entry.path()));
-        } else {
-            files.push(entry.path());
-        }
-    }
-    files.sort();
-    files
 }
 
 /// Each process writes fewer rows than the snapshot threshold, but together they write more.

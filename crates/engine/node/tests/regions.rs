@@ -2,10 +2,8 @@
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use ledger::{ActorId, Height};
-use node::{
-    CallKind, DataLayout, Node, NodeOptions, Request, RequestBody, ShardId, ShardTransport, TransportError,
-};
+use ledger::Height;
+use node::{CallKind, DataLayout, Node, NodeOptions, RequestBody, ShardId, ShardTransport, TransportError};
 use records::{Collection, PutDocument};
 use regions::{Durability, Need, ReleaseState};
 use std::path::Path;
@@ -56,11 +54,7 @@ async fn store(node: &Node, collection: Collection, key: u128, byte: u8) {
         value: vec![byte; 64].into(),
         attachment: Default::default(),
     };
-    let request = Request {
-        actor: ActorId(0),
-        body: RequestBody::PutDocuments(vec![document]),
-        deadline: None,
-    };
+    let request = crate::support::request(RequestBody::PutDocuments(vec![document]));
     node.submit_and_wait(request).await.unwrap();
 }
 

@@ -1,6 +1,7 @@
 //! Tests that a replay is short, merges the index, and resumes after an interruption.
 
-use crate::healing::{call, open_with_accounts, options, stop, transfers};
+use crate::healing::{open_with_accounts, transfers};
+use crate::support::{call, options, stop};
 use ledger::LedgerId;
 use node::Node;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};

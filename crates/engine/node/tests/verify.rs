@@ -1,9 +1,8 @@
 //! Tests that `verify` detects each kind of block corruption in a real data directory and reports its height.
 
+use crate::support::{list_files_recursively, request, two_accounts};
 use journal::ShardId;
-use ledger::{
-    Account, AccountId, ActorId, Amount, Code, Events, Height, LedgerId, Transfer, TransferFlags, TransferId,
-};
+use ledger::{Height, Transfer, TransferFlags};
 use node::{Node, NodeOptions, Request, RequestBody, VerifyReport};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -40,54 +39,26 @@ fn options(directory: &Path) -> NodeOptions {
     }
 }
 
-fn request(body: RequestBody) -> Request {
-    Request {
-        actor: ActorId(0),
-        body,
-        deadline: None,
-    }
-}
-
-fn accounts() -> Request {
-    let account = |id| Account {
-        id: AccountId(id),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Account::default()
-    };
-    request(RequestBody::CreateAccounts(Events {
-        events: vec![account(1), account(2)],
-        metadata: Vec::new(),
-    }))
-}
-
 /// A request with `count` transfers. Every third is pending, so that holds are replayed too.
 fn transfers(first_id: u128, count: u128) -> Request {
     let transfer = |id: u128| Transfer {
-        id: TransferId(id),
-        debit_account_id: AccountId(1),
-        credit_account_id: AccountId(2),
-        amount: Amount(id),
-        ledger: LedgerId(1),
-        code: Code(1),
         flags: if id.is_multiple_of(3) {
             TransferFlags::PENDING
         } else {
             TransferFlags::empty()
         },
-        ..Transfer::default()
+        ..fixtures::transfer(id, id)
     };
-    request(RequestBody::CreateTransfers(Events {
-        events: (first_id..first_id + count).map(transfer).collect(),
-        metadata: Vec::new(),
-    }))
+    request(RequestBody::CreateTransfers(fixtures::events(
+        (first_id..first_id + count).map(transfer).collect(),
+    )))
 }
 
 impl TestDirectory {
     async fn new() -> Self {
         let temp_dir = TempDir::new().unwrap();
         let node = Node::open(&options(temp_dir.path()), |_, _| {}).unwrap();
-        node.submit_and_wait(accounts()).await.unwrap();
+        node.submit_and_wait(request(two_accounts())).await.unwrap();
         for round in 0..21_u128 {
             // Include an occasional block of several pages.
             let count = if round % 7 == 3 { 100 } else { 1 };
@@ -180,19 +151,6 @@ fn locate_blocks(directory: &Path) -> Vec<BlockLocation> {
     })
     .unwrap();
     found
-}
-
-fn list_files_recursively(directory: &Path) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    for entry in std::fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            files.extend(list_files_recursively(&path));
-        } else {
-            files.push(path);
-        }
-    }
-    files
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,6 +13,7 @@ mod refund_table;
 mod refunds;
 mod snapshot;
 mod versions;
+mod webhook;
 
 pub use documents::{
     Collection, Command, DOCUMENTS_PER_COMMAND_MAX, Document, PutDocument, SHARED_DURABILITY_SINCE,
@@ -21,6 +22,7 @@ pub use numbers::{ACCOUNT_NUMBERS_SINCE, NumberEntry};
 pub use refunds::{DATED_REFUNDS_SINCE, RefundRefusal, is_refundable, refund_of};
 pub use snapshot::RestoreError;
 pub use versions::EarlierVersion;
+pub use webhook::{Webhook, WebhookProgress};
 
 use ledger::TimestampNs;
 use rpds::RedBlackTreeMapSync;

@@ -6,8 +6,8 @@ use crate::simulation::fixtures::id_on;
 use crate::simulation::node::Entry;
 use crate::simulation::world::World;
 use crate::simulation::{Checked, MILLISECOND_NS, ensure, expect_seed, seeds};
-use controls::compliance::{Caps, ComplianceAction, ComplianceSetting, LimitSubject};
-use controls::{Action, Setting};
+use controls_state::compliance::{Caps, ComplianceAction, ComplianceSetting, LimitSubject};
+use controls_state::{Action, Setting};
 use ledger::{
     Account, AccountFlags, AccountId, ActorId, CommandBody, CreateTransferResult as Code, EventMetadata,
     Events, Outcome, Row, TimestampNs, Transfer, TransferFlags as Flags, TransferId, TransferReply,

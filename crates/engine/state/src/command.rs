@@ -1,8 +1,8 @@
 //! The commands and results that the journal records. This module must not depend on their encoding.
 
 use crate::Replayed;
-use access::ChangeResult;
-use controls::GuardedCommand;
+use access_state::ChangeResult;
+use controls_state::GuardedCommand;
 use ledger::{
     ActorId, CancelTransferResult, CommandBody, CreateAccountResult, CreateTransferResult,
     DescribeLedgerResult, Events, Outcome, Transfer, TransferId,
@@ -17,13 +17,13 @@ pub enum Command {
     /// A ledger command.
     Ledger(ledger::Command),
     /// An access control command.
-    Access(access::Command),
+    Access(access_state::Command),
     /// A ledger command that creates transfers, all of which are refunds and count against the refund cap.
     Refund(ledger::Command),
     /// Writes documents.
     Documents(records::Command),
     /// A command about approval, cases, compliance or the audit trail.
-    Controls(controls::Command),
+    Controls(controls_state::Command),
     /// A step of the cross-shard protocol. If it decides a chain, the next entry repeats that chain as a ledger
     /// command with its results, so that readers of the journal need not know the protocol.
     Shard(Box<shards::Command>),
@@ -90,7 +90,7 @@ impl Command {
             Self::Documents(_)
                 if self
                     .kinds()
-                    .contains(&controls::contract::ChangeKind::AccountNumber) =>
+                    .contains(&controls_state::contract::ChangeKind::AccountNumber) =>
             {
                 records::ACCOUNT_NUMBERS_SINCE
             }
@@ -128,10 +128,10 @@ impl Command {
 
     /// The batch's description and its encoded records, if the command commits audit records.
     #[must_use]
-    pub fn audit_batch(&self) -> Option<(&controls::AuditBatch, &[u8])> {
+    pub fn audit_batch(&self) -> Option<(&controls_state::AuditBatch, &[u8])> {
         match self {
-            Self::Controls(controls::Command {
-                action: controls::Action::Audit(batch),
+            Self::Controls(controls_state::Command {
+                action: controls_state::Action::Audit(batch),
                 attachment,
                 ..
             }) => Some((batch, attachment)),
@@ -174,11 +174,11 @@ impl From<shards::Command> for Command {
     }
 }
 
-impl From<controls::Permit> for Command {
-    fn from(permit: controls::Permit) -> Self {
+impl From<controls_state::Permit> for Command {
+    fn from(permit: controls_state::Permit) -> Self {
         match permit {
-            controls::Permit::Access { command, .. } => Self::Access(command),
-            controls::Permit::Transfers {
+            controls_state::Permit::Access { command, .. } => Self::Access(command),
+            controls_state::Permit::Transfers {
                 actor,
                 events,
                 is_refund,

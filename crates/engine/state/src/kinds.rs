@@ -1,9 +1,9 @@
-//! Gives each command its kinds of change, and so its [contracts](controls::contract).
+//! Gives each command its kinds of change, and so its [contracts](controls_state::contract).
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use crate::Command;
-use controls::contract::ChangeKind;
+use controls_state::contract::ChangeKind;
 use ledger::CommandBody;
 use records::Collection;
 

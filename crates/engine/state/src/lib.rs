@@ -24,10 +24,10 @@ pub use replication::Replicated;
 pub use sharding::vetoed_refund;
 pub use snapshot::Snapshot;
 
-use access::Access;
-use controls::compliance::Usage;
-use controls::privacy::{PrivacyAction, PrivacyRefusal};
-use controls::{Action, Controls, GuardedCommand, Reason, Refusal};
+use access_state::Access;
+use controls_state::compliance::Usage;
+use controls_state::privacy::{PrivacyAction, PrivacyRefusal};
+use controls_state::{Action, Controls, GuardedCommand, Reason, Refusal};
 use ledger::{
     AccountFlags, AccountId, ActorId, Archive, ArchiveFault, CommandBody, Control, Events, Ledger, Outcome,
     TimestampNs, Transfer, TransferReply,
@@ -287,7 +287,7 @@ impl State {
                     self.controls
                         .record_access(&before, first_timestamp, command, result);
                 }
-                if self.rules_version() >= controls::AUDIT_INTENTS_SINCE {
+                if self.rules_version() >= controls_state::AUDIT_INTENTS_SINCE {
                     self.controls
                         .record_ended_keys(&before, &self.access, &command.changes);
                 }

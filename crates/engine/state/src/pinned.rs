@@ -1,7 +1,7 @@
 //! Decides which ledger commands may book on the accounts that this shard has pinned on others.
 
 use crate::{Command, State};
-use controls::compliance::{Compliance, Freeze, LimitSubject};
+use controls_state::compliance::{Compliance, Freeze, LimitSubject};
 use ledger::{
     AccountId, Archive, ArchiveFault, CommandBody, CreateTransferResult, Events, LedgerId, TimestampNs,
     Transfer, TransferId,

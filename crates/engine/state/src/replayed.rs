@@ -1,10 +1,9 @@
 //! Applies the commands that reproduce lost history, and keeps the ledger's timers in step with
-//! [`controls::recovery`].
+//! [`controls_state::recovery`].
 
 use crate::{Command, State};
-use controls::DAY_NS;
-use controls::recovery::{Recovery, RecoveryAction, Stop};
-use controls::{Action, GuardedCommand};
+use controls_state::recovery::{Recovery, RecoveryAction, Stop};
+use controls_state::{Action, DAY_NS, GuardedCommand};
 use ledger::{
     ActorId, Archive, ArchiveFault, CommandBody, CreateTransferResult, EventMetadata, Events, Outcome,
     TimestampNs, Transfer, TransferId,
@@ -80,7 +79,7 @@ impl Command {
     #[must_use]
     pub fn recovery_action(&self) -> Option<&RecoveryAction> {
         match self {
-            Self::Controls(controls::Command {
+            Self::Controls(controls_state::Command {
                 action: Action::Recovery(action),
                 ..
             }) => Some(action),
@@ -260,7 +259,7 @@ impl State {
 
 /// Refuses a transfer that would move less than its amount.
 struct ExactAmounts<'a> {
-    compliance: &'a controls::compliance::Compliance,
+    compliance: &'a controls_state::compliance::Compliance,
     chain: std::slice::Iter<'a, Transfer>,
 }
 

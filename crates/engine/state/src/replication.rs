@@ -4,9 +4,9 @@
 //! make such a change themselves. What screening finds on them goes to shard 0, and comes back as a change.
 
 use crate::{Command, State};
-use access::{Access, ChangeResult};
-use controls::Controls;
-use controls::contract::Shards;
+use access_state::{Access, ChangeResult};
+use controls_state::Controls;
+use controls_state::contract::Shards;
 use ledger::{
     AccountId, ActorId, Archive, ArchiveFault, CommandBody, DescribeLedgerResult, EncryptedMetadata,
     LedgerDescription, Outcome, TimestampNs,
@@ -82,8 +82,8 @@ fn invalid(what: &'static str) -> ArchiveFault {
     ArchiveFault(Box::new(DecodeError::Invalid(what)))
 }
 
-fn decode_controls_command(json: &[u8]) -> Result<controls::Command, ArchiveFault> {
-    controls::Command::decode(json, &[]).ok_or_else(|| invalid("command of the controls"))
+fn decode_controls_command(json: &[u8]) -> Result<controls_state::Command, ArchiveFault> {
+    controls_state::Command::decode(json, &[]).ok_or_else(|| invalid("command of the controls"))
 }
 
 /// What an added shard learns from shard 0 about users and controls. Timestamps are those of shard 0.
@@ -92,9 +92,9 @@ pub enum Replicated {
     /// The state with which the shard starts.
     Initial(Box<Access>, Box<Controls>),
     /// A change of access.
-    Access(TimestampNs, Box<access::Command>),
+    Access(TimestampNs, Box<access_state::Command>),
     /// A change of the controls.
-    Controls(TimestampNs, Box<controls::Command>),
+    Controls(TimestampNs, Box<controls_state::Command>),
 }
 
 impl Command {
@@ -108,7 +108,7 @@ impl Command {
                 Box::new(Controls::decode(&controls).ok()?),
             ),
             Update::Access { at, command } => {
-                Replicated::Access(at, Box::new(access::Command::decode(&command)?))
+                Replicated::Access(at, Box::new(access_state::Command::decode(&command)?))
             }
             Update::Controls { at, command } => {
                 Replicated::Controls(at, Box::new(decode_controls_command(&command).ok()?))
@@ -119,10 +119,10 @@ impl Command {
 
     /// The command with which shard 0 records the findings that this command delivers from another shard.
     #[must_use]
-    pub fn reported_findings(&self) -> Option<controls::Command> {
+    pub fn reported_findings(&self) -> Option<controls_state::Command> {
         let Self::Shard(step) = self else { return None };
         match codec::decode(step.payload()?).ok()? {
-            Update::Findings(json) => controls::Command::decode(&json, &[]),
+            Update::Findings(json) => controls_state::Command::decode(&json, &[]),
             _ => None,
         }
     }
@@ -154,7 +154,7 @@ impl State {
         }
     }
 
-    pub(crate) fn replicate_controls(&mut self, at: TimestampNs, command: &controls::Command) {
+    pub(crate) fn replicate_controls(&mut self, at: TimestampNs, command: &controls_state::Command) {
         if command.is_replicated() {
             self.replicate(|| Update::Controls {
                 at,
@@ -287,7 +287,7 @@ impl State {
     }
 
     /// On an added shard, enforces findings at once and sends them to shard 0, which opens their cases.
-    pub(crate) fn report_findings(&mut self, now: TimestampNs, command: &controls::Command) {
+    pub(crate) fn report_findings(&mut self, now: TimestampNs, command: &controls_state::Command) {
         self.usage.refuse_next(command.findings());
         self.controls.await_cases(now, command.findings());
         self.send([ShardId::FIRST], &Update::Findings(command.encode().into()));
@@ -324,7 +324,8 @@ impl State {
                 self.rebuild_timers();
             }
             Update::Access { at, command } => {
-                let command = access::Command::decode(&command).ok_or_else(|| invalid("access command"))?;
+                let command =
+                    access_state::Command::decode(&command).ok_or_else(|| invalid("access command"))?;
                 let before = self.access.clone();
                 let result = self.access.apply(at, &command);
                 self.controls.record_access(&before, at, &command, result);

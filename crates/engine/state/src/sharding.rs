@@ -1,9 +1,9 @@
 //! Runs the cross-shard protocol beside the other state machines, and connects it with their controls.
 
 use crate::{Command, State};
-use controls::GuardedCommand;
-use controls::compliance::{Compliance, Sides, Usage};
-use controls::contract::{self, ChangeKind};
+use controls_state::GuardedCommand;
+use controls_state::compliance::{Compliance, Sides, Usage};
+use controls_state::contract::{self, ChangeKind};
 use ledger::{
     AccountId, AccountNumber, ActorId, Archive, ArchiveFault, Candidate, CommandBody, Control, Ledger,
     LedgerId, Outcome, RenewedHold, Stage, TimestampNs, Transfer, TransferFlags,
@@ -24,7 +24,7 @@ struct ShardControls<'a> {
     compliance: &'a Compliance,
     usage: &'a mut Usage,
     records: &'a mut Records,
-    recovery: &'a controls::recovery::Recovery,
+    recovery: &'a controls_state::recovery::Recovery,
 }
 
 fn sides_of(scope: Scope) -> Sides {

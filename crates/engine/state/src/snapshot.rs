@@ -5,9 +5,9 @@
 //! count, then each section's state machine id, length and bytes.
 
 use crate::State;
-use access::Access;
-use controls::Controls;
-use controls::compliance::{Counters, Usage};
+use access_state::Access;
+use controls_state::Controls;
+use controls_state::compliance::{Counters, Usage};
 use ledger::{
     ACCESS_SINCE, COMPLIANCE_SINCE, CONTROLS_SINCE, Ledger, RECORDS_SINCE, RULES_VERSION_FIRST, RestoreError,
     SHARDS_SINCE,

@@ -1,6 +1,6 @@
 //! Tests of access control in the replicated state, including snapshots and replay.
 
-use access::{Actor, ActorKind, Change, ChangeResult, Key, KeyVerifier};
+use access_state::{Actor, ActorKind, Change, ChangeResult, Key, KeyVerifier};
 use ledger::{CommandBody, LedgerDescription, LedgerId, NoArchive, Outcome, RULES_VERSION, TimestampNs};
 use state::{Command, ReplayError, Results, State};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +49,7 @@ impl Fixture {
     }
 
     fn apply_changes(&mut self, actor: u64, changes: Vec<Change>) -> ChangeResult {
-        let command = Command::Access(access::Command { actor, changes });
+        let command = Command::Access(access_state::Command { actor, changes });
         let now = TimestampNs(self.state.last_timestamp().0 + 10);
         let applied = self.state.apply(&NoArchive, now, &command, &mut self.outcome);
         applied.expect("nothing is archived");

@@ -34,7 +34,7 @@ fn run_history(seed: u64) -> [u64; 4] {
         if let Some(action) = changes.next_change(&model) {
             let now = model.advance_time(model.last_timestamp).timestamp;
             model.controls.apply(&action);
-            let command = Command::Controls(::controls::Command::new(0, action));
+            let command = Command::Controls(controls_state::Command::new(0, action));
             assert_eq!(
                 state.controls_refusal(now, &command),
                 None,

@@ -1,13 +1,10 @@
 //! The rules of approval that depend on time, and their enforcement on replay.
 
-use ::access::{ActorKind, Change, Credential, Key, KeyVerifier, Session};
-use ::controls::{
+use access_state::{ActorKind, Change, Credential, Key, KeyVerifier, Session};
+use controls_state::{
     Action, AmountRule, ApprovalRules, Exception, NewProposal, ProposalStatus, Reason, Refusal, Setting,
 };
-use ledger::{
-    Account, AccountId, ActorId, Amount, Code, CommandBody, CreateTransferResult, Events, LedgerId,
-    NoArchive, Outcome, TimestampNs, Transfer, TransferId,
-};
+use ledger::{ActorId, CommandBody, CreateTransferResult, Events, NoArchive, Outcome, TimestampNs};
 use state::{Command, ReplayError, Results, State};
 
 const MINUTE: u64 = 60_000_000_000;
@@ -30,7 +27,7 @@ fn requirement(state: &State, now: u64, command: &Command) -> Option<Reason> {
 }
 
 fn control(actor: u64, action: Action) -> Command {
-    Command::Controls(::controls::Command::new(actor, action))
+    Command::Controls(controls_state::Command::new(actor, action))
 }
 
 fn ledger_command(body: CommandBody) -> Command {
@@ -44,15 +41,9 @@ fn events<E>(events: Vec<E>) -> Events<E> {
 }
 
 fn payment(id: u128, amount: u128) -> Command {
-    ledger_command(CommandBody::CreateTransfers(events(vec![Transfer {
-        id: TransferId(id),
-        debit_account_id: AccountId(1),
-        credit_account_id: AccountId(2),
-        amount: Amount(amount),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Transfer::default()
-    }])))
+    ledger_command(CommandBody::CreateTransfers(events(vec![fixtures::transfer(
+        id, amount,
+    )])))
 }
 
 fn add_person(name: &str, roles: &[&str]) -> Change {
@@ -86,7 +77,7 @@ fn log_in(state: &mut State, now: u64) -> String {
     apply(
         state,
         now,
-        &Command::Access(access::Command {
+        &Command::Access(access_state::Command {
             actor: APPROVER,
             changes,
         }),
@@ -115,14 +106,9 @@ fn state_with_approval() -> State {
     apply(
         &mut state,
         1,
-        &Command::Access(access::Command { actor: 0, changes }),
+        &Command::Access(access_state::Command { actor: 0, changes }),
     );
-    let account = |id| Account {
-        id: AccountId(id),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Account::default()
-    };
+    let account = fixtures::account;
     apply(
         &mut state,
         2,
@@ -146,7 +132,7 @@ fn state_with_approval() -> State {
 
 fn propose(state: &mut State, now: u64, command: &Command) {
     let proposal = NewProposal {
-        wait: controls::WaitKind::Approval,
+        wait: controls_state::WaitKind::Approval,
         content: command.guarded().to_content(state.access()).unwrap(),
         hash: "hash".to_owned(),
         reason: Reason::Amount,
@@ -247,7 +233,7 @@ fn replay_accepts_only_the_approved_command_directly_after_its_approval() {
 #[test]
 fn single_sign_on_creates_tellers_but_no_privileged_user() {
     let mut state = state_with_approval();
-    let sign_on = |role| access::Command {
+    let sign_on = |role| access_state::Command {
         actor: MAKER,
         changes: vec![add_person("new", &[role])],
     };

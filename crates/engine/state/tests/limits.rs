@@ -1,12 +1,11 @@
 //! What counts against a limit, and what is given back.
 
 use crate::rules::encoded_snapshot;
-use ::controls::compliance::{Caps, ComplianceSetting, Counters, LimitSubject, Sides, Usage};
-use ::controls::{Action, Setting};
+use controls_state::compliance::{Caps, ComplianceSetting, Counters, LimitSubject, Sides, Usage};
+use controls_state::{Action, Setting};
 use ledger::{
-    Account, AccountFlags, AccountId, AccountNumber, ActorId, Amount, Candidate, Code, CommandBody,
-    CreateTransferResult, Events, LedgerId, Outcome, RULES_VERSION, Stage, TimestampNs, Transfer,
-    TransferFlags as Flags, TransferId,
+    Account, AccountFlags, AccountNumber, ActorId, Candidate, CommandBody, CreateTransferResult, Outcome,
+    RULES_VERSION, Stage, TimestampNs, Transfer, TransferFlags as Flags, TransferId,
 };
 use ledger_model::MemoryArchive;
 use state::{Command, State};
@@ -19,23 +18,12 @@ struct Bank {
     day: u64,
 }
 
-fn events<E>(events: Vec<E>) -> Events<E> {
-    Events {
-        events,
-        metadata: Vec::new(),
-    }
-}
+use fixtures::events;
 
 fn transfer(id: u128, amount: u128, flags: Flags) -> Transfer {
     Transfer {
-        id: TransferId(id),
-        debit_account_id: AccountId(1),
-        credit_account_id: AccountId(2),
-        amount: Amount(amount),
-        ledger: LedgerId(1),
-        code: Code(1),
         flags,
-        ..Transfer::default()
+        ..fixtures::transfer(id, amount)
     }
 }
 
@@ -67,12 +55,9 @@ impl Bank {
         };
         bank.state.activate_rules(RULES_VERSION);
         let account = |id: u64| Account {
-            id: AccountId(id.into()),
-            ledger: LedgerId(1),
-            code: Code(1),
             flags: AccountFlags::IMPORTED,
             timestamp: TimestampNs(id),
-            ..Account::default()
+            ..fixtures::account(id.into())
         };
         let body = CommandBody::CreateAccounts(events(vec![account(1), account(2)]));
         bank.apply(
@@ -94,7 +79,7 @@ impl Bank {
             calendar: None,
         };
         let action = Action::Set(Setting::Compliance(limit));
-        bank.apply(&Command::Controls(::controls::Command::new(0, action)));
+        bank.apply(&Command::Controls(controls_state::Command::new(0, action)));
         bank
     }
 

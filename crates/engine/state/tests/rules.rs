@@ -136,7 +136,7 @@ fn owners_are_customers_only_in_a_ledger_that_begins_under_those_rules() {
             )
             .unwrap();
         state.activate_rules(RULES_VERSION);
-        let restored = controls::Controls::decode(&state.controls().encode()).unwrap();
+        let restored = controls_state::Controls::decode(&state.controls().encode()).unwrap();
         assert_eq!(restored.compliance().owners_are_customers(), expected);
     }
 }

@@ -4,7 +4,6 @@
 //! and fill the disk underneath production code. This crate must not depend on the contents of the files.
 
 mod access_key;
-pub mod faulty;
 mod fs;
 mod key_file;
 mod key_ring;

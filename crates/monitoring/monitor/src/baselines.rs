@@ -7,7 +7,7 @@ use crate::prometheus::PrometheusClient;
 use anyhow::{Context, Result};
 use jiff::Timestamp;
 use metrics::Exposition;
-use service::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

@@ -30,7 +30,7 @@ pub fn supervise(mut command: Command, path: &Path) -> Result<i32> {
         .worker_threads(1)
         .enable_all()
         .build()?;
-    service::signals::on_stop_signal(&runtime, move || {
+    runtime::signals::on_stop_signal(&runtime, move || {
         let _ = kill_process(service, Signal::TERM);
     })?;
     let mut file = RotatingFile::new(path, FILE_BYTES_MAX);

@@ -11,10 +11,9 @@ use connect::http::HttpRequest;
 use jiff::Timestamp;
 use logs::bulk::{BulkOutcome, Document, DocumentOutcome, classify_response, request_body};
 use logs::{JournalParser, LineParser};
+use runtime::log_config::{LogConfig, LogFormat};
 use serde::Deserialize;
 use serde_json::json;
-use service::log_config::LogConfig;
-use service::log_config::LogFormat;
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, File};
 use std::io::{BufRead, Write};
@@ -63,7 +62,7 @@ pub fn run(args: &DeliverArgs) -> Result<()> {
         format: Some(LogFormat::Ecs),
         ..LogConfig::default()
     };
-    service::log::start(&log_config, "shipper")?;
+    runtime::log::start(&log_config, "shipper")?;
     let mut delivery = Delivery::new(args);
     let mut input = std::io::stdin().lock();
     let mut output = std::io::stdout().lock();

@@ -12,9 +12,9 @@ use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use metrics::Collector as _;
-use service::log_config::LogConfig;
-use service::tasks::TaskRunner;
-use service::tls_config::TlsConfig;
+use runtime::log_config::LogConfig;
+use runtime::tasks::TaskRunner;
+use runtime::tls_config::TlsConfig;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub fn run(config_file: &Path, reads_journal: bool) -> Result<()> {
     let tls_config = TlsConfig::read(config.tls.as_mut(), None, config_file).with_context(invalid_context)?;
     tls_config.require_tls_or_loopback("listen", config.listen, config.plain_network)?;
     let router = router(&config, &tls_config, reads_journal).with_context(invalid_context)?;
-    let _log = service::log::start(&LogConfig::default(), "log-reader")?;
+    let _log = runtime::log::start(&LogConfig::default(), "log-reader")?;
     let mut tasks = TaskRunner::default();
     let router = router.merge(start_services(&config, &tls_config, &mut tasks)?);
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -42,8 +42,8 @@ pub fn run(config_file: &Path, reads_journal: bool) -> Result<()> {
         let listener = tokio::net::TcpListener::bind(config.listen).await;
         let listener = listener.with_context(|| format!("listen: cannot listen on {}", config.listen))?;
         tokio::select! {
-            served = api::serve_router(listener, router, tls_config.cluster_listener()) => served.context("listen"),
-            () = service::signals::stop_signal()? => Ok(()),
+            served = http_server::serve_router(listener, router, tls_config.cluster_listener()) => served.context("listen"),
+            () = runtime::signals::stop_signal()? => Ok(()),
         }
     })
 }

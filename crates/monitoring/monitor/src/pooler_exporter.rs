@@ -12,9 +12,9 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use connect::tls::{PeerCertificate, TlsTable};
 use metrics::Exposition;
+use runtime::log_config::LogConfig;
+use runtime::tls_config::{ApiCallers, TlsConfig};
 use serde::Deserialize;
-use service::log_config::LogConfig;
-use service::tls_config::{ApiCallers, TlsConfig};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -49,7 +49,7 @@ pub fn run(config_file: &Path) -> Result<()> {
     let mut config: PoolerMetricsConfig = toml::from_str(&text).with_context(invalid_context)?;
     let tls_config = TlsConfig::read(config.tls.as_mut(), None, config_file).with_context(invalid_context)?;
     tls_config.require_tls_or_loopback("listen", config.listen, config.plain_network)?;
-    let _log = service::log::start(&LogConfig::default(), "pooler-metrics")?;
+    let _log = runtime::log::start(&LogConfig::default(), "pooler-metrics")?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -74,8 +74,8 @@ async fn serve(config: PoolerMetricsConfig, tls_config: TlsConfig) -> Result<()>
     let router = Router::new().route("/metrics", get(handler));
     let tls = tls_config.server_tls(ApiCallers::Clients).api;
     tokio::select! {
-        served = api::serve_router(listener, router, tls) => served.context("listen"),
-        () = service::signals::stop_signal()? => Ok(()),
+        served = http_server::serve_router(listener, router, tls) => served.context("listen"),
+        () = runtime::signals::stop_signal()? => Ok(()),
     }
 }
 

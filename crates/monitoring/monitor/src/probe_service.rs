@@ -11,10 +11,10 @@ use axum::routing::get;
 use client::{Client, Options, Secret};
 use connect::tls::TlsTable;
 use metrics::Collector as _;
+use runtime::log_config::LogConfig;
+use runtime::tasks::TaskRunner;
+use runtime::tls_config::{ApiCallers, TlsConfig};
 use serde::Deserialize;
-use service::log_config::LogConfig;
-use service::tasks::TaskRunner;
-use service::tls_config::{ApiCallers, TlsConfig};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -74,7 +74,7 @@ pub fn run(config_file: &Path) -> Result<()> {
         }
     }
     tls_config.require_tls_or_loopback("listen", config.listen, config.plain_network)?;
-    let _log = service::log::start(&LogConfig::default(), "probe")?;
+    let _log = runtime::log::start(&LogConfig::default(), "probe")?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -122,10 +122,10 @@ async fn probe_and_serve(config: ProbeConfig, tls_config: &TlsConfig, config_fil
         ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text)
     };
     let router = Router::new().route("/metrics", get(handler));
-    let probe = Probe::new(client, auth::PROBE_LEDGER, &config.name);
+    let probe = Probe::new(client, access_state::PROBE_LEDGER, &config.name);
     tokio::select! {
-        served = api::serve_router(listener, router, tls_config.server_tls(ApiCallers::Clients).api) => served.context("listen"),
-        () = service::signals::stop_signal()? => Ok(()),
+        served = http_server::serve_router(listener, router, tls_config.server_tls(ApiCallers::Clients).api) => served.context("listen"),
+        () = runtime::signals::stop_signal()? => Ok(()),
         () = run_rounds(probe, &stats, Duration::from_millis(config.every_ms)) => Ok(()),
     }
 }

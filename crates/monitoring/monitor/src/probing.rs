@@ -57,7 +57,7 @@ impl Probe {
         Self {
             client,
             ledger,
-            accounts: auth::probe_accounts(u16::from_be_bytes([hash[0], hash[1]])),
+            accounts: access_state::probe_accounts(u16::from_be_bytes([hash[0], hash[1]])),
             successful_writes: 0,
             last_transfer: None,
         }
@@ -122,7 +122,7 @@ impl Probe {
     fn next_transfer(&self) -> Transfer {
         let [debit_account_id, credit_account_id] = self.accounts;
         Transfer {
-            id: auth::probe_transfer_id(rand::random()),
+            id: access_state::probe_transfer_id(rand::random()),
             debit_account_id,
             credit_account_id,
             amount: Amount(1),

@@ -16,8 +16,8 @@ use api_types::approvals::{
     SetApprovalRules, StoredAmountRule, StoredProposal,
 };
 use api_types::values::Decimal;
-use auth::{Permission, action};
-use controls::{AmountRule, ApprovalRules, ExternalSubject, Setting};
+use controls_state::{AmountRule, ApprovalRules, ExternalSubject, Setting};
+use gateway::{Permission, action};
 use views::{proposal_list, proposal_with_content};
 
 pub(crate) const OFFSET_MAX: u32 = 1_000_000;
@@ -57,7 +57,10 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-fn parse_rules(body: SetApprovalRules, access: &access::Access) -> Result<Option<ApprovalRules>, ApiError> {
+fn parse_rules(
+    body: SetApprovalRules,
+    access: &access_state::Access,
+) -> Result<Option<ApprovalRules>, ApiError> {
     let mut rules = ApprovalRules::default();
     for (index, new) in body.rules.into_iter().flatten().enumerate() {
         let rule = AmountRule {
@@ -68,7 +71,7 @@ fn parse_rules(body: SetApprovalRules, access: &access::Access) -> Result<Option
         let is_service_account = |name: &String| {
             access
                 .actor_by_name(name)
-                .is_some_and(|it| it.kind == access::ActorKind::Program)
+                .is_some_and(|it| it.kind == access_state::ActorKind::Program)
         };
         let (field, problem) = match () {
             () if !body.enabled => ("", "must be left out while approval is off"),
@@ -92,7 +95,7 @@ fn parse_rules(body: SetApprovalRules, access: &access::Access) -> Result<Option
 
 fn rules_response(state: &ApiState, call: &Call) -> RestResult<ApprovalRulesInForce> {
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let stored = |(ledger, rule): (&u32, &AmountRule)| StoredAmountRule {
@@ -111,7 +114,7 @@ fn rules_response(state: &ApiState, call: &Call) -> RestResult<ApprovalRulesInFo
             .collect(),
         approvers: access
             .actors()
-            .filter(|user| controls::is_approver(user))
+            .filter(|user| controls_state::is_approver(user))
             .map(|user| user.name.clone())
             .collect(),
     })
@@ -141,6 +144,7 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<ProposalL
     let [pending] = params::parse_query(input.uri.query(), &["pending"])?;
     let proposals = state
         .gateway
+        .controls
         .proposals(call.auth_request(), params::flag("pending", pending.as_deref())?)
         .await?;
     json_response(&proposal_list(&state, &proposals))
@@ -151,6 +155,7 @@ async fn get(state: ApiState, call: Call, input: Input) -> RestResult<StoredProp
     let offset = params::small_integer("offset", offset.as_deref().unwrap_or("0"), OFFSET_MAX)?;
     let proposal = state
         .gateway
+        .controls
         .proposal(
             call.auth_request(),
             params::uint64("id", Some(&input.path_value))?,
@@ -183,6 +188,7 @@ async fn propose_change(
     let value = waiting.map_err(ApiError::NothingToPropose)?;
     let proposal = state
         .gateway
+        .controls
         .propose_external(call.auth_request(), subject, value)
         .await?;
     json_response(&proposal_with_content(&state, &proposal, 0)?)
@@ -198,14 +204,18 @@ async fn approve(
         params::uint64("id", Some(&input.path_value))?,
         body.parse()?.hash.0,
     );
-    let visible = state.gateway.proposal(call.auth_request(), id).await?;
+    let visible = state.gateway.controls.proposal(call.auth_request(), id).await?;
     let content = &visible.proposal.request.content;
     if visible.obstacle.is_none() {
         crate::compliance::close_checklist::require_unchanged(&state, &call, content).await?;
     }
-    let proposal = state.gateway.approve(call.auth_request(), id, hash).await?;
+    let proposal = state
+        .gateway
+        .controls
+        .approve(call.auth_request(), id, hash)
+        .await?;
     if let Some(cutoff) = content.cutoff()
-        && let Ok(service) = state.gateway.compliance_service(call.auth_request())
+        && let Ok(service) = state.gateway.controls.compliance_service(call.auth_request())
     {
         crate::compliance::periods::wait_until_sealed(&call, service, cutoff).await;
     }
@@ -218,6 +228,10 @@ async fn reject(state: ApiState, call: Call, mut input: Input<RejectProposal>) -
         params::uint64("id", Some(&input.path_value))?,
         body.parse()?.reason.0,
     );
-    let proposal = state.gateway.reject(call.auth_request(), id, reason).await?;
+    let proposal = state
+        .gateway
+        .controls
+        .reject(call.auth_request(), id, reason)
+        .await?;
     json_response(&proposal_with_content(&state, &proposal, 0)?)
 }

@@ -3,7 +3,7 @@
 pub(crate) mod log;
 
 use crate::shared::user_name;
-use access::Access;
+use access_state::Access;
 use api::error::{ApiError, ErrorLocation};
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RequiredShard, RestBinding, SMALL_BODY_BYTES_MAX};
@@ -15,9 +15,9 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::values::{ShortText, Uint64};
 use audit::{FoundRecord, SearchCursor, SearchQuery, Trail};
-use auth::Permission;
-use controls::{AuditSettings, Setting, Witness};
+use controls_state::{AuditSettings, Setting, Witness};
 use evidence::record::{NODE_STARTED, NODE_STOPPED, PARQUET_EXPORT_ENABLED, SubjectKind};
+use gateway::Permission;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -126,7 +126,7 @@ async fn status_response(state: &ApiState, call: &Call) -> RestResult<AuditStatu
         .with_trail(call.auth_request(), Trail::verifier_key)
         .await;
     let (controls, status) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.trail().log_status(),
     );
     let witness_status = |witness: &Witness| WitnessStatus {
@@ -207,6 +207,7 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetAudit>) -> RestRes
     let body: SetAudit = input.read(&state, &call).await?.parse()?;
     let current = state
         .gateway
+        .controls
         .controls(call.auth_request())?
         .audit_settings()
         .clone();

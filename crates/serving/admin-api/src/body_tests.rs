@@ -5,8 +5,8 @@ use crate::login::issuers::SetIssuer;
 use crate::login::requests::*;
 use api::error::{ApiError, ErrorLocation};
 use api::rest::deserializer::from_body;
-use auth::UserChange;
-use auth::login::{CredentialUpdate, PasswordLogin};
+use gateway::UserChange;
+use gateway::login::{CredentialUpdate, PasswordLogin};
 
 /// Parses a body as its handler does. In `body`, the placeholder LONG stands for 257 bytes, and LIST_n and
 /// MAP_n for n entries.

@@ -1,7 +1,7 @@
 //! Handlers for cases.
 
 use crate::shared::user_name;
-use access::Access;
+use access_state::Access;
 use api::error::ApiError;
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
@@ -13,8 +13,8 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::cases::{CaseList, CloseCase, StoredCase, StoredSuspension};
 use api_types::values::Uint64;
-use auth::Permission;
-use controls::Case;
+use controls_state::Case;
+use gateway::Permission;
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
@@ -56,7 +56,7 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<CaseList>
     let [open] = params::parse_query(input.uri.query(), &["open"])?;
     let only_open = params::flag("open", open.as_deref())?;
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let cases = controls
@@ -74,8 +74,12 @@ async fn close(state: ApiState, call: Call, mut input: Input<CloseCase>) -> Rest
         params::uint64("id", Some(&input.path_value))?,
         body.parse()?.note.0,
     );
-    state.gateway.close_case(call.auth_request(), id, note).await?;
-    let controls = state.gateway.controls(call.auth_request())?;
+    state
+        .gateway
+        .controls
+        .close_case(call.auth_request(), id, note)
+        .await?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     json_response(&stored_case(
         &state.gateway.access(),
         controls.case(id).ok_or(ApiError::NotFound("case"))?,

@@ -10,7 +10,7 @@ use api::rest::reply::{RestResult, with_content_type};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::diagnostics::{AlertContext, AlertList, LOG_LEVELS, LogLines, LogVolume};
-use auth::Permission;
+use gateway::Permission;
 use jiff::{SignedDuration, Timestamp};
 
 const DEFAULT_PERIOD: SignedDuration = SignedDuration::from_hours(1);

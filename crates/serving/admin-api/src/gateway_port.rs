@@ -7,9 +7,9 @@ use api::error::ApiError;
 use api::service::call::Call;
 use api::service::memory::run_within;
 use api::service::state::ApiState;
-use auth::{Action, AuthError, Caller, Gateway, QueryKey, Request, RequestKey, VisibleTransfer};
 use axum::http::StatusCode;
 use budget::Allowance;
+use gateway::{Action, AuthError, Caller, Gateway, QueryKey, Request, RequestKey, VisibleTransfer};
 use history::{Filter, Order};
 use ledger::{
     Account, AccountId, AccountReply, Code, DescribeLedgerResult, EVENTS_PER_REQUEST_MAX, LedgerDescription,
@@ -73,7 +73,11 @@ impl Drop for HeldLocks {
 async fn renew_locks(step: Step, holder: u128) {
     while Instant::now() < step.deadline {
         tokio::time::sleep(LOCK_RENEWAL_INTERVAL).await;
-        let _ = step.gateway.renew_import_locks(step.request(), holder).await;
+        let _ = step
+            .gateway
+            .writes
+            .renew_import_locks(step.request(), holder)
+            .await;
     }
 }
 
@@ -221,6 +225,7 @@ impl GatewayPort {
         self.wait(
             async move {
                 step.gateway
+                    .controls
                     .check_payment_file(step.request(), sha256, events)
                     .await
             },
@@ -228,7 +233,7 @@ impl GatewayPort {
         )
     }
 
-    fn authorized_payments(&mut self, transfers: &[NewTransfer]) -> Result<auth::Payments, PortError> {
+    fn authorized_payments(&mut self, transfers: &[NewTransfer]) -> Result<gateway::Payments, PortError> {
         let metadata = indexed(transfers.iter().map(|new| &new.metadata));
         let transfers: Vec<Transfer> = transfers.iter().map(|new| new.transfer).collect();
         self.require_may_book(UPLOAD, &transfers)?;
@@ -242,7 +247,10 @@ impl GatewayPort {
     /// Applies the policies of an operation to transfers, without booking them.
     fn require_may_book(&mut self, operation: &str, transfers: &[Transfer]) -> Result<(), PortError> {
         self.call(operation, &transfers.to_vec(), |step, transfers| async move {
-            step.gateway.require_may_book(step.request(), &transfers).await
+            step.gateway
+                .writes
+                .require_may_book(step.request(), &transfers)
+                .await
         })
     }
 
@@ -253,7 +261,12 @@ impl GatewayPort {
         query: Filter,
     ) -> Result<(Vec<VisibleTransfer>, Option<Filter>), PortError> {
         self.call("queryTransfers", &query, |step, mut query| async move {
-            let page = match step.gateway.query_transfers(step.request(), sides, query).await {
+            let page = match step
+                .gateway
+                .reads
+                .query_transfers(step.request(), sides, query)
+                .await
+            {
                 Err(AuthError::Read(node::ReadError::AccountNotFound(_))) => return Ok((Vec::new(), None)),
                 page => page?.into_inner(),
             };
@@ -309,6 +322,7 @@ impl LedgerPort for GatewayPort {
         self.call("createAccounts", &events, |step, events| async move {
             Ok(step
                 .gateway
+                .writes
                 .create_accounts(step.request(), events, None)
                 .await?
                 .into_inner())
@@ -322,6 +336,7 @@ impl LedgerPort for GatewayPort {
         let replies = self.call("createTransfers", &input, |step, (events, key)| async move {
             let results = step
                 .gateway
+                .writes
                 .create_transfers(step.request(), events, key.as_deref(), holder)
                 .await?;
             Ok(results.iter().map(|(reply, _)| *reply).collect())
@@ -335,12 +350,15 @@ impl LedgerPort for GatewayPort {
         &mut self,
         transfers: &[NewTransfer],
     ) -> Result<BTreeMap<TransferId, ReviewState>, PortError> {
-        if !self.call.caller.wants_review && !self.state.gateway.has_open_reviews() {
+        if !self.call.caller.wants_review && !self.state.gateway.writes.has_open_reviews() {
             return Ok(BTreeMap::new());
         }
         let payments = self.authorized_payments(transfers)?;
         let waiting = self.call("createTransfers", &payments, |step, payments| async move {
-            step.gateway.hold_file_payments(step.request(), payments).await
+            step.gateway
+                .writes
+                .hold_file_payments(step.request(), payments)
+                .await
         });
         self.may_have_booked |= waiting
             .as_ref()
@@ -364,7 +382,7 @@ impl LedgerPort for GatewayPort {
 
     fn lookup_accounts(&mut self, ids: &[AccountId]) -> Result<Vec<Account>, PortError> {
         self.call("lookupAccounts", &ids.to_vec(), |step, ids| async move {
-            let page = step.gateway.lookup_accounts(step.request(), ids).await?;
+            let page = step.gateway.reads.lookup_accounts(step.request(), ids).await?;
             Ok(page.items.iter().map(|view| view.account).collect())
         })
     }
@@ -373,6 +391,7 @@ impl LedgerPort for GatewayPort {
         self.call("lookupAccounts", &ids.to_vec(), |step, ids| async move {
             Ok(step
                 .gateway
+                .reads
                 .overdraft_limits(step.request(), ids)
                 .await?
                 .into_inner())
@@ -386,6 +405,7 @@ impl LedgerPort for GatewayPort {
         self.call("lookupAccounts", &numbers.to_vec(), |step, numbers| async move {
             Ok(step
                 .gateway
+                .reads
                 .number_states(step.request(), numbers)
                 .await?
                 .into_inner())
@@ -400,7 +420,7 @@ impl LedgerPort for GatewayPort {
             ..Filter::default()
         };
         self.call("queryAccounts", &query, |step, query| async move {
-            let page = step.gateway.query_accounts(step.request(), query).await?;
+            let page = step.gateway.reads.query_accounts(step.request(), query).await?;
             Ok(page.items.iter().map(|view| view.account).collect())
         })
     }
@@ -409,6 +429,7 @@ impl LedgerPort for GatewayPort {
         self.call("lookupTransfers", &ids.to_vec(), |step, ids| async move {
             let page = step
                 .gateway
+                .reads
                 .lookup_transfers(step.request(), ids)
                 .await?
                 .into_inner();
@@ -418,7 +439,7 @@ impl LedgerPort for GatewayPort {
 
     fn transfer_states(&mut self, ids: &[TransferId]) -> Result<Vec<IdState>, PortError> {
         let states = self.call("transferStates", &ids.to_vec(), |step, ids| async move {
-            step.gateway.transfer_states(step.request(), &ids).await
+            step.gateway.reads.transfer_states(step.request(), &ids).await
         })?;
         let states = states.iter().map(|state| match *state {
             TransferState::Unused => IdState::Unused,
@@ -437,6 +458,7 @@ impl LedgerPort for GatewayPort {
         if let Some(debtor) = query.debtor.filter(|_| query.must_be_complete) {
             self.call("queryTransfers", &query.ledger, |step, ledger| async move {
                 step.gateway
+                    .reads
                     .require_all_debits(step.request(), debtor, ledger)
                     .await
             })?;
@@ -478,6 +500,7 @@ impl LedgerPort for GatewayPort {
             let (answered, page) =
                 self.call("queryTransfers", &values.to_vec(), |step, values| async move {
                     step.gateway
+                        .reads
                         .query_transfer_batch(step.request(), filter, query_key, &values)
                         .await
                 })?;
@@ -506,6 +529,7 @@ impl LedgerPort for GatewayPort {
             let page = self.call("scheduledTransfers", &query, |step, query| async move {
                 Ok(step
                     .gateway
+                    .reads
                     .scheduled_transfers(step.request(), query)
                     .await?
                     .into_inner())
@@ -550,7 +574,7 @@ impl LedgerPort for GatewayPort {
         };
         loop {
             let is_held = self.call("lockImports", &request, |step, request| async move {
-                step.gateway.lock_imports(step.request(), request).await
+                step.gateway.writes.lock_imports(step.request(), request).await
             });
             // Only a locked batch records its idempotency key, so such an upload must not continue without locks.
             let is_held = is_held.map_err(|error| PortError {
@@ -581,14 +605,14 @@ impl LedgerPort for GatewayPort {
                     holder,
                     keys: Vec::new(),
                 };
-                step.gateway.lock_imports(step.request(), request).await
+                step.gateway.writes.lock_imports(step.request(), request).await
             });
         }
     }
 
     fn ledger_descriptions(&mut self) -> Result<Vec<LedgerDescription>, PortError> {
         let ledgers = self.call("listLedgers", &(), |step, ()| async move {
-            step.gateway.ledgers(step.request()).await
+            step.gateway.reads.ledgers(step.request()).await
         })?;
         let mut ledgers = ledgers.into_inner();
         ledgers.retain(|ledger| !ledger.currency.is_empty() || !ledger.name.is_empty());
@@ -611,7 +635,10 @@ impl LedgerPort for GatewayPort {
             return Ok(DescribeLedgerResult::Unchanged);
         }
         self.call("describeLedger", description, |step, description| async move {
-            step.gateway.describe_ledger(step.request(), description).await
+            step.gateway
+                .writes
+                .describe_ledger(step.request(), description)
+                .await
         })
     }
 }
@@ -623,7 +650,7 @@ impl StatementPort for GatewayPort {
 
     fn balances_at(&mut self, id: AccountId, at: TimestampNs) -> Result<BalanceReading, PortError> {
         let balance = self.call("getAccountBalance", &at, |step, at| async move {
-            step.gateway.balance_at(step.request(), id, at).await
+            step.gateway.reads.balance_at(step.request(), id, at).await
         })?;
         Ok(BalanceReading {
             balances: balance.balances,
@@ -649,10 +676,11 @@ impl StatementPort for GatewayPort {
         let (statement, with_pending) = (&self.call.operation.action, self.with_pending);
         let page = self.call("queryTransfers", &query, |step, query| async move {
             step.gateway
+                .reads
                 .statement_page(step.request(), statement, id, query, with_pending)
                 .await
         })?;
-        let Some(page) = page.map(auth::Filtered::into_inner) else {
+        let Some(page) = page.map(gateway::Filtered::into_inner) else {
             let error =
                 PaymentsError::Statement("a policy hides some entries of this period from you".to_owned());
             return Err(self.fail(ApiError::from(&error)));

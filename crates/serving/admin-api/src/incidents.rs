@@ -13,7 +13,7 @@ use api::service::state::ApiState;
 use api_types::incidents::{CATEGORIES, IncidentDetails, IncidentList, IncidentReport};
 use api_types::scaling::Autoscaling;
 use api_types::values::{CaseNote, ShortText};
-use auth::Permission;
+use gateway::Permission;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};

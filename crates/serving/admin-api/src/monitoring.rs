@@ -11,7 +11,7 @@ use api::service::call::Call;
 use api::service::monitoring::{Backups, ClusterMap, MapNode, SettingsHistory};
 use api::service::state::ApiState;
 use api_types::values::Uint64;
-use auth::Permission;
+use gateway::Permission;
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {

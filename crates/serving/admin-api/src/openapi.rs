@@ -1,8 +1,7 @@
 //! The OpenAPI 3.1 specification of the REST API, which is committed as `openapi/shanraq.json`.
 //!
-//! The schemas of the batch path are written by hand, because its bodies are parsed by hand. The others are
-//! derived from their types. Tests check them against the parsed fields, the flags, the result
-//! codes, the routes in the metrics, and a node's responses to the examples.
+//! The schemas are derived from the types of the bodies. Tests check them against the fields that the batch parser reads, the flags,
+//! the result codes, the routes in the metrics, and a node's responses to the examples.
 //!
 //! The specification targets client generators; see `fields` for the schema forms that all of them support.
 //! Names of operations, schemas and fields must stay stable because they become identifiers in generated
@@ -14,16 +13,13 @@ mod derived;
 mod event_parameters;
 mod examples;
 mod fields;
-mod node_schemas;
 mod parameters;
-mod request_schemas;
-mod schemas;
 
 use api::rest::endpoint::{Endpoint, ResponseKind};
 use api::rest::input::RequestKind;
-use auth::Permission;
 use derived::DerivedSchemas;
 use fields::reference;
+use gateway::Permission;
 use serde_json::{Map, Value, json};
 
 pub(crate) fn document(endpoints: &[Endpoint]) -> Value {
@@ -42,7 +38,7 @@ pub(crate) fn document(endpoints: &[Endpoint]) -> Value {
         "servers": [{ "url": "/" }],
         "paths": paths,
         "components": {
-            "schemas": schemas::all(derived), "responses": problem_responses(), "parameters": parameters::all(),
+            "schemas": derived.finish(), "responses": problem_responses(), "parameters": parameters::all(),
             "securitySchemes": { "key": { "type": "http", "scheme": "bearer", "description": "A key that begins with shq_." } },
         },
         // No credentials are needed until the first administrator exists.

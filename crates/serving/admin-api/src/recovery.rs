@@ -12,8 +12,8 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::recovery::{BeginReplay, EndReplay, RecoveryStatus, ReplayBatch, ReplayResult, ReplayResults};
 use api_types::values::Uint64;
-use auth::Permission;
-use controls::Setting;
+use controls_state::Setting;
+use gateway::Permission;
 use node::replay::{BATCH_PROOFS_MAX, StepResult};
 
 #[rustfmt::skip]
@@ -42,9 +42,9 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
 }
 
 fn status(state: &ApiState, call: &Call) -> RestResult<RecoveryStatus> {
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     let recovery = controls.recovery();
-    let seals = state.gateway.seal_status();
+    let seals = state.gateway.controls.seal_status();
     json_response(&RecoveryStatus {
         gaps: recovery.gaps().map(|(at, gap)| history_gap(*at, gap)).collect(),
         waiting: Uint64(recovery.waiting().len() as u64),
@@ -69,6 +69,7 @@ async fn begin(state: ApiState, call: Call, mut input: Input<BeginReplay>) -> Re
     }
     state
         .gateway
+        .controls
         .begin_replay(call.auth_request(), batches, timelines)
         .await?;
     status(&state, &call)
@@ -84,6 +85,7 @@ async fn replay(state: ApiState, call: Call, mut input: Input<ReplayBatch>) -> R
     }
     let results = state
         .gateway
+        .controls
         .replay(
             call.auth_request(),
             &proofs,
@@ -112,13 +114,17 @@ async fn replay(state: ApiState, call: Call, mut input: Input<ReplayBatch>) -> R
 async fn end(state: ApiState, call: Call, mut input: Input<EndReplay>) -> RestResult<RecoveryStatus> {
     let EndReplay { ids } = input.read(&state, &call).await?.parse()?;
     let ids = ids.map(|ids| ids.into_iter().map(|id| id.0).collect());
-    state.gateway.end_replay(call.auth_request(), ids).await?;
+    state
+        .gateway
+        .controls
+        .end_replay(call.auth_request(), ids)
+        .await?;
     status(&state, &call)
 }
 
 async fn waive(state: ApiState, call: Call, input: Input) -> RestResult<RecoveryStatus> {
     params::parse_query(input.uri.query(), &[])?;
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     if controls.recovery().is_replaying() || controls.recovery().waiting().len() > 0 {
         state
             .gateway

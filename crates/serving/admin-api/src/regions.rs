@@ -10,9 +10,9 @@ use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::region_map::RegionMap;
 use api::service::state::ApiState;
-use auth::{LedgerDurability, Permission};
+use gateway::Permission;
 use ledger::LedgerId;
-use regions::Durability;
+use regions::{Durability, LedgerDurability};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -10,8 +10,8 @@ use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::values::{Decimal, Id, Uint64};
-use auth::Permission;
 use futures::future::{join, join_all, try_join_all};
+use gateway::Permission;
 use node::{ShardId, ShardStatus};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -205,13 +205,13 @@ async fn issue_ids(state: ApiState, call: Call, mut input: Input<IssueIds>) -> R
 async fn shard_list(state: &ApiState, call: &Call) -> RestResult<ShardList> {
     let placements = placements(state);
     let count = placements.len();
-    let request = auth::Request {
+    let request = gateway::Request {
         deadline: Instant::now() + STATUS_TIMEOUT,
         ..call.auth_request()
     };
     let statuses = (0..count as u32).map(|shard| state.gateway.shard_status(request, ShardId(shard)));
     let statuses = try_join_all(statuses);
-    let problems = join_all((0..count as u32).map(|shard| state.shard_problems(ShardId(shard))));
+    let problems = join_all((0..count as u32).map(|shard| state.local_shard.shard_problems(ShardId(shard))));
     let (statuses, problems) = join(statuses, problems).await;
     let statuses = statuses?;
     let mut nodes = state

@@ -1,6 +1,6 @@
 //! What handlers of several areas share: paging, periods, names of users, and waiting for background work.
 
-use access::Access;
+use access_state::Access;
 use api::error::{ApiError, ErrorLocation};
 use api::rest::params;
 use api::service::call::Call;
@@ -50,7 +50,7 @@ pub(crate) fn parse_accounting_period(
     to_error: impl FnOnce(PeriodError) -> ApiError,
 ) -> Result<StatementPeriod, ApiError> {
     let mut period = parse_period(state, [from, to], None, to_error)?;
-    let calendar = state.gateway.accounting_calendar()?;
+    let calendar = state.gateway.reads.accounting_calendar()?;
     let day = |text: Option<&str>| jiff::civil::Date::strptime("%F", text?.trim()).ok();
     if let Some(last) = day(to) {
         let now = SystemClock::wall_clock_now().max(state.gateway.ledger_time());
@@ -66,7 +66,7 @@ pub(crate) fn parse_accounting_period(
 /// Waits for compliance work until the request's deadline.
 pub(crate) async fn within<T>(
     call: &Call,
-    work: impl Future<Output = Result<T, compliance::ComplianceError>>,
+    work: impl Future<Output = Result<T, compliance_jobs::ComplianceError>>,
 ) -> Result<T, ApiError> {
     let result = tokio::time::timeout_at(call.deadline.into(), work).await;
     Ok(result.or(Err(ApiError::DeadlineExceeded))??)

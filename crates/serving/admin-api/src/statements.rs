@@ -13,9 +13,9 @@ use api::rest::reply::{RestResult, Untyped, json_response, with_content_type};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::statements::IssuedStatement;
-use auth::{LabeledAccount, Permission, action};
 use axum::body::Body;
 use axum::http::{HeaderValue, header};
+use gateway::{LabeledAccount, Permission, action};
 use ledger::{AccountId, TimestampNs};
 use node::SystemClock;
 use payments::{
@@ -158,12 +158,13 @@ async fn statement_request(
     period: &StatementPeriod,
     now: TimestampNs,
 ) -> Result<StatementRequest, ApiError> {
-    let as_operation = |name| auth::Request {
+    let as_operation = |name| gateway::Request {
         action: state.operations.action_named(name),
         ..call.auth_request()
     };
     let gateway = &state.gateway;
     if gateway
+        .reads
         .lookup_accounts(call.auth_request(), vec![id])
         .await?
         .items
@@ -172,13 +173,14 @@ async fn statement_request(
         return Err(ApiError::AccountNotFound);
     }
     let found = gateway
+        .reads
         .lookup_accounts(as_operation("lookupAccounts"), vec![id])
         .await?;
-    let account = gateway.with_labels(found)?.into_inner().items.pop();
+    let account = gateway.reads.with_labels(found)?.into_inner().items.pop();
     let LabeledAccount {
         view, label, number, ..
     } = account.ok_or(ApiError::AccountNotFound)?;
-    let ledgers = gateway.ledgers(as_operation("listLedgers")).await?;
+    let ledgers = gateway.reads.ledgers(as_operation("listLedgers")).await?;
     let ledger = ledgers.iter().find(|it| it.ledger == view.account.ledger);
     let currency = ledger.map(|it| it.currency.clone()).unwrap_or_default();
     Ok(StatementRequest {

@@ -12,12 +12,14 @@ use api::service::call::Call;
 use api::service::readiness::{ReadinessRole, active_problems, failed_health_checks, is_ready};
 use api::service::state::ApiState;
 use api::views;
-use api_types::hand_written::{Health, NodeStatus, Ready, Report, ReportList};
-use auth::Permission;
-use auth::action::SpecialCredential;
+use api_types::node_status::{Health, Report, ReportList};
 use axum::body::Body;
 use axum::http::header;
+use gateway::Permission;
+use gateway::action::SpecialCredential;
 use node::WriterLocation;
+
+type NodeStatus = views::StatusView<'static>;
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
@@ -93,7 +95,7 @@ async fn deep_health(state: ApiState, _: Call, _: Input) -> RestResult<Health> {
 
 /// Readiness check: whether this node can serve or forward requests. `role=writer` checks that it is the
 /// writer, and `role=reader` that it can serve reads from its own state, which needs no writer.
-async fn ready(state: ApiState, _: Call, input: Input) -> RestResult<Ready> {
+async fn ready(state: ApiState, _: Call, input: Input) -> RestResult<views::Readiness> {
     let [role] = params::parse_query(input.uri.query(), &["role"])?;
     let role = match role.as_deref() {
         None => ReadinessRole::Any,
@@ -210,7 +212,7 @@ async fn metrics(state: ApiState, _: Call, input: Input) -> RestResult<Untyped> 
     let mut exposition = Exposition::for_accept_header(accept.unwrap_or_default());
     state.gateway.write_node_metrics(&mut exposition);
     state.write_control_metrics(&mut exposition);
-    state.write_shard_key_metrics(&mut exposition);
+    state.local_shard.write_shard_key_metrics(&mut exposition);
     state.deliveries.write_metrics(&mut exposition);
     state.metrics.write(&mut exposition);
     api::service::memory::write_metrics(&mut exposition);
@@ -258,6 +260,10 @@ async fn activate_rules(state: ApiState, call: Call, input: Input) -> RestResult
         Some(text) => params::small_integer("version", text, latest_version)?,
         None => latest_version,
     };
-    state.gateway.activate_rules(call.auth_request(), version).await?;
+    state
+        .gateway
+        .controls
+        .activate_rules(call.auth_request(), version)
+        .await?;
     status_response(&state)
 }

@@ -12,7 +12,7 @@ use api::rest::input::Input;
 use api::rest::reply::{RestResult, Untyped, with_content_type};
 use api::service::call::Call;
 use api::service::state::ApiState;
-use auth::{Action, Permission};
+use gateway::{Action, Permission};
 use std::sync::LazyLock;
 
 const AREAS: &[fn() -> Vec<Endpoint>] = &[
@@ -110,8 +110,8 @@ mod tests {
     use super::*;
     use api::operations::RequiredNode::{self, Reader, Writer};
     use api::operations::{LEDGER_SERVICE_PREFIX, required_node};
-    use auth::Permission::{CloseBooks, ManageAccess, ManageAccounts, Operate, Post, ReadBooks};
     use axum::http::Method;
+    use gateway::Permission::{CloseBooks, ManageAccess, ManageAccounts, Operate, Post, ReadBooks};
     use std::collections::BTreeSet;
 
     fn resolve(method: &Method, path_template: &str, path: &str) -> (Option<&'static str>, RequiredNode) {

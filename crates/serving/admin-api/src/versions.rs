@@ -1,6 +1,6 @@
 //! Handlers for the history of an account's names, and of the payment mapping.
 
-use access::Access;
+use access_state::Access;
 use api::error::ApiError;
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RestBinding};
@@ -12,7 +12,7 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::values::{Decimal, Uint64};
 use api_types::versions::{MappingHistory, MappingVersion, NameHistory, NameVersion};
-use auth::{AccountLabel, Permission, Version};
+use gateway::{AccountLabel, Permission, Version};
 use ledger::AccountId;
 use std::ops::Range;
 
@@ -69,10 +69,11 @@ async fn names(state: ApiState, call: Call, input: Input) -> RestResult<NameHist
     let (id, positions) = (AccountId(params::path_id(&input.path_value)?), positions(&input)?);
     let (gateway, request) = (&state.gateway, call.auth_request());
     let mut labels = gateway
+        .reads
         .label_versions(request, id, positions.clone())
         .await?
         .into_inner();
-    let number = gateway.number_version(request, id).await?.into_inner();
+    let number = gateway.reads.number_version(request, id).await?.into_inner();
     let access = gateway.access();
     json_response(&NameHistory {
         next_offset: end_page(&mut labels, &positions),
@@ -89,6 +90,7 @@ async fn mappings(state: ApiState, call: Call, input: Input) -> RestResult<Mappi
     let (positions, access) = (positions(&input)?, state.gateway.access());
     let mut versions = state
         .gateway
+        .reads
         .mapping_versions(call.auth_request(), positions.clone())?
         .into_inner();
     let view = |it: Version<String>| MappingVersion {

@@ -12,10 +12,11 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api::service::webhooks::WebhookAttempt;
 use api_types::values::{Decimal, List, ShortText, Uint64};
-use auth::action::LIST_EVENTS;
-use auth::{EventCursor, EventQuery, Permission, Webhook, WebhookProgress};
+use gateway::action::LIST_EVENTS;
+use gateway::{EventCursor, EventQuery, Permission};
 use ledger::ActorId;
 use node::SystemClock;
+use records::{Webhook, WebhookProgress};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -110,7 +111,7 @@ pub(crate) struct StoredWebhook {
 
 impl StoredWebhook {
     fn new(state: &ApiState, id: u128, webhook: Webhook) -> Result<Self, ApiError> {
-        let progress = state.gateway.webhook_progress(id, &webhook)?;
+        let progress = state.gateway.webhooks.webhook_progress(id, &webhook)?;
         let (problem, since) = state.deliveries.with_log(id, |log| log.problem.clone()).unzip();
         let access = state.gateway.access();
         Ok(Self {
@@ -160,7 +161,7 @@ async fn resolve_start(
     let shards = events::all_shards(state);
     let start =
         events::start(cursor, since, shards.len()).map_err(|(field, detail)| invalid(field, detail))?;
-    let request = auth::Request {
+    let request = gateway::Request {
         action: &LIST_EVENTS,
         ..call.auth_request()
     };
@@ -206,6 +207,7 @@ async fn create(state: ApiState, call: Call, mut input: Input<CreateWebhook>) ->
     };
     let id = state
         .gateway
+        .webhooks
         .create_webhook(call.auth_request(), &webhook)
         .await?;
     json_response(&StoredWebhook::with_secret(&state, id, webhook)?)
@@ -258,6 +260,7 @@ async fn update(state: ApiState, call: Call, mut input: Input<UpdateWebhook>) ->
     };
     let webhook = state
         .gateway
+        .webhooks
         .change_webhook(call.auth_request(), id, edit)
         .await?;
     wake(&state, id);
@@ -266,7 +269,7 @@ async fn update(state: ApiState, call: Call, mut input: Input<UpdateWebhook>) ->
 
 async fn list(state: ApiState, call: Call, input: Input) -> RestResult<WebhookList> {
     params::parse_query(input.uri.query(), &[])?;
-    let webhooks = state.gateway.webhooks(call.auth_request())?.into_iter();
+    let webhooks = state.gateway.webhooks.webhooks(call.auth_request())?.into_iter();
     let webhooks = webhooks.map(|(id, it)| StoredWebhook::new(&state, id, it));
     json_response(&WebhookList {
         webhooks: webhooks.collect::<Result<_, _>>()?,
@@ -276,7 +279,7 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<WebhookLi
 async fn get(state: ApiState, call: Call, input: Input) -> RestResult<StoredWebhook> {
     params::parse_query(input.uri.query(), &[])?;
     let id = params::path_id(&input.path_value)?;
-    let webhook = state.gateway.webhook(call.auth_request(), id)?;
+    let webhook = state.gateway.webhooks.webhook(call.auth_request(), id)?;
     json_response(&StoredWebhook {
         deliveries: Some(state.deliveries.with_log(id, |log| log.attempts.clone().into())),
         ..StoredWebhook::new(&state, id, webhook)?
@@ -286,9 +289,10 @@ async fn get(state: ApiState, call: Call, input: Input) -> RestResult<StoredWebh
 async fn test(state: ApiState, call: Call, input: Input) -> RestResult<WebhookAttempt> {
     params::parse_query(input.uri.query(), &[])?;
     let id = params::path_id(&input.path_value)?;
-    let webhook = state.gateway.webhook(call.auth_request(), id)?;
+    let webhook = state.gateway.webhooks.webhook(call.auth_request(), id)?;
     state
         .gateway
+        .webhooks
         .require_webhook_owner(call.auth_request(), &webhook)?;
     let event = Event::test(SystemClock::wall_clock_now());
     let attempt = match sender::Sender::new(&state.config.webhooks, &webhook.url).await {
@@ -348,6 +352,7 @@ async fn replay(state: ApiState, call: Call, mut input: Input<ReplayWebhook>) ->
     };
     let webhook = state
         .gateway
+        .webhooks
         .change_webhook(call.auth_request(), id, restart)
         .await?;
     state.deliveries.with_log(id, |log| log.problem = None);
@@ -388,6 +393,7 @@ async fn rotate_secret(
     };
     let webhook = state
         .gateway
+        .webhooks
         .change_webhook(call.auth_request(), id, rotate)
         .await?;
     wake(&state, id);
@@ -397,7 +403,11 @@ async fn rotate_secret(
 async fn remove(state: ApiState, call: Call, input: Input) -> RestResult<StoredWebhook> {
     params::parse_query(input.uri.query(), &[])?;
     let id = params::path_id(&input.path_value)?;
-    let webhook = state.gateway.remove_webhook(call.auth_request(), id).await?;
+    let webhook = state
+        .gateway
+        .webhooks
+        .remove_webhook(call.auth_request(), id)
+        .await?;
     wake(&state, id);
     json_response(&StoredWebhook {
         state: "removed",

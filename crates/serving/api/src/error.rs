@@ -4,8 +4,9 @@
 mod conversions;
 
 use axum::body::Body;
-use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::time::Duration;
 use tonic::{Code, Status};
@@ -238,7 +239,7 @@ pub enum ApiError {
     /// A second person must approve the request. `proposal` is the pending proposal that holds it.
     #[error("{}", approval_detail(*.reason, *.proposal))]
     ApprovalRequired {
-        reason: controls::Reason,
+        reason: controls_state::Reason,
         proposal: Option<u64>,
     },
     #[error(
@@ -257,7 +258,7 @@ pub enum ApiError {
     AwaitsReplay,
     /// The rules for proposals and cases refuse the request.
     #[error("{0}; nothing was done")]
-    ControlsRefused(controls::Refusal),
+    ControlsRefused(controls_state::Refusal),
     #[error("the audit trail is off; see `shanraq audit enable`")]
     AuditDisabled,
     /// Nothing outside the ledger waits for approval.
@@ -285,7 +286,7 @@ pub enum ApiError {
     CardNumber(String),
 }
 
-fn approval_detail(reason: controls::Reason, proposal: Option<u64>) -> String {
+fn approval_detail(reason: controls_state::Reason, proposal: Option<u64>) -> String {
     match proposal {
         Some(id) => format!(
             "a second person must approve this request, because {reason}. It waits as proposal {id}, and nothing else \
@@ -443,7 +444,7 @@ impl ApiError {
             Self::BlockUnavailable => problem_type("API-0076", "block-unavailable", "A block is unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::AwaitsReplay => problem_type("API-0075", "awaits-replay", "The transfer waits for a replay", S::SERVICE_UNAVAILABLE, Code::Unavailable),
             Self::ApprovalRequired { .. } | Self::RepeatAfterApproval { .. } => problem_type("API-0060", "approval-required", "A second person must approve the request", S::FORBIDDEN, Code::PermissionDenied),
-            Self::ControlsRefused(controls::Refusal::StaleSecondFactor) => problem_type("API-0062", "second-factor-too-old", "A recent second factor is required", S::FORBIDDEN, Code::PermissionDenied),
+            Self::ControlsRefused(controls_state::Refusal::StaleSecondFactor) => problem_type("API-0062", "second-factor-too-old", "A recent second factor is required", S::FORBIDDEN, Code::PermissionDenied),
             Self::ControlsRefused(_) | Self::NothingToPropose(_) => problem_type("API-0061", "controls-refused", "The approval rules refuse the request", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::AuditDisabled => problem_type("API-0063", "audit-disabled", "The audit trail is off", S::UNPROCESSABLE_ENTITY, Code::FailedPrecondition),
             Self::AuditUnavailable(_) => problem_type("API-0064", "audit-unavailable", "The audit trail is unavailable", S::SERVICE_UNAVAILABLE, Code::Unavailable),
@@ -530,40 +531,68 @@ impl ApiError {
     }
 }
 
-#[derive(Serialize)]
-struct Problem<'a> {
+/// An error response (RFC 9457).
+#[derive(Serialize, JsonSchema)]
+pub struct Problem<'a> {
+    /// A URN that names the kind of problem.
     #[serde(rename = "type")]
     kind: String,
+    /// A human-readable summary of the kind of problem.
     title: &'static str,
+    /// The HTTP status.
+    #[schemars(with = "i32")]
     status: u16,
+    /// A stable error code. Clients should match on this field.
+    #[schemars(regex(pattern = "^API-[0-9]{4}$"))]
     code: &'static str,
+    /// A human-readable explanation of this error.
     detail: String,
+    /// A JSON pointer to the invalid field (RFC 6901).
     #[serde(skip_serializing_if = "Option::is_none")]
     pointer: Option<&'a str>,
+    /// The invalid parameter.
     #[serde(skip_serializing_if = "Option::is_none")]
     parameter: Option<&'a str>,
+    /// The invalid header.
     #[serde(skip_serializing_if = "Option::is_none")]
     header: Option<&'a str>,
+    /// The 1-based line of the JSON syntax error.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<i32>")]
     line: Option<usize>,
+    /// The 1-based column of the JSON syntax error.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<i32>")]
     column: Option<usize>,
+    /// How many milliseconds to wait before retrying.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<i64>")]
     retry_after_ms: Option<u32>,
+    /// The transfer exists but is still scheduled.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("enum" = ["scheduled"]))]
     state: Option<&'static str>,
+    /// The due time of that transfer, in nanoseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     not_before: Option<String>,
+    /// For a refused or conflicting transfer: the result code, such as `exceeds_credits`.
     #[serde(skip_serializing_if = "Option::is_none")]
     result: Option<&'static str>,
+    /// `limit` or `compliance`, if such a control refused the transfer. The id is then used up.
     #[serde(skip_serializing_if = "Option::is_none")]
     refused_by: Option<&'static str>,
+    /// Whether the transfer's id is used up, so that another attempt needs a new one.
     #[serde(skip_serializing_if = "Option::is_none")]
     new_id_required: Option<bool>,
+    /// The number of the pending proposal that holds the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     proposal: Option<String>,
+    /// The transfers of a batch that the policies deny. Absent if that could reveal a hidden record.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Vec<i32>>")]
     forbidden: Option<&'a [usize]>,
+    /// `unknown` means that the request may have been applied. Retry it with the same ids or the same Idempotency-Key.
+    #[schemars(extend("enum" = ["nothing_done", "unknown"]))]
     outcome: &'static str,
 }
 
@@ -674,12 +703,6 @@ impl From<ApiError> for Status {
         status
     }
 }
-
-/// Stops browsers from sniffing the content type of a response.
-pub(crate) const NO_SNIFF: (HeaderName, HeaderValue) = (
-    header::X_CONTENT_TYPE_OPTIONS,
-    HeaderValue::from_static("nosniff"),
-);
 
 /// Whether the client expects a gRPC response.
 pub(crate) fn is_grpc(headers: &axum::http::HeaderMap) -> bool {

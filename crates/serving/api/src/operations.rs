@@ -7,8 +7,8 @@ mod row;
 
 pub use row::{Operation, RequiredNode, RequiredShard, RestBinding};
 
-use auth::action::Action;
 use axum::http::Method;
+use gateway::action::Action;
 
 /// Far more than a query filter or a ledger description needs.
 pub const SMALL_BODY_BYTES_MAX: usize = 64 << 10;

@@ -5,40 +5,37 @@
 //! Sharing a port costs gRPC almost nothing: the router matches
 //! the path once per call, and a stream is one call.
 
-mod acceptor;
 mod request;
 
-pub use acceptor::serve_router;
-
+use crate::error::{ApiError, error_response, is_grpc};
 use crate::middleware::console::provide_local_api;
 use crate::middleware::read_only::reject_writes;
 use crate::middleware::routing::route_request;
 use crate::operations::OperationTable;
 use crate::rest::endpoint::Endpoint;
-use crate::service::cluster::{Cluster, build_writer_forwarder};
+use crate::service::cluster::Cluster;
 use crate::service::completion::RequestObserver;
 use crate::service::config::{ApiConfig, ServerTls};
 use crate::service::control_checks::ControlChecks;
-use crate::service::control_failures;
 use crate::service::metrics::Metrics;
 use crate::service::read_balancing::ReadBalancer;
-use crate::service::shard_network::ShardNetwork;
 use crate::service::stages::{self, Stage};
 use crate::service::state::{ApiServices, ApiState};
 use crate::service::workers::Workers;
 use crate::service::write_admission::WriteAdmission;
 use crate::service::writer_wait::WriterWait;
-use crate::service::{audit_tasks, shard_peer};
+use crate::service::{audit_tasks, control_failures, receive, shard_calls};
 use crate::{grpc, rest};
-use ::service::tasks::AsyncTasks;
-use acceptor::{Acceptor, with_request_middleware};
-use auth::{Gateway, ListenerKind, Observer};
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
 use futures::future::BoxFuture;
+use gateway::{Gateway, ListenerKind, Observer};
+use http_server::Acceptor;
 use hyper_util::server::graceful::GracefulShutdown;
-use identity::local::RelyingParty;
+use login_methods::local::RelyingParty;
 use node::{ClusterView, Node};
+use runtime::tasks::AsyncTasks;
+use shard_network::{LocalShard, ShardNetwork, WriterRefusal, build_writer_forwarder};
 use std::future::Future;
 use std::io::Error;
 use std::net::SocketAddr;
@@ -178,7 +175,11 @@ async fn run(
         (None, None, Some(address)) => Some(localhost_relying_party(address, &config.tls)?),
         (relying_party, ..) => relying_party.clone(),
     };
-    let shards = (config.shards.clone()).map(|it| Arc::new(ShardNetwork::new(it, &node, &config)));
+    let shards = (config.shards.clone()).map(|shards| {
+        let probe = config.peer_probe(node.keys().clone());
+        Arc::new(ShardNetwork::new(shards, &node, probe, receive::receive_response))
+    });
+    let members = cluster.as_ref().map(|cluster| cluster.members.clone());
     let member_name = cluster.as_ref().map(|cluster| cluster.members.name());
     let tracer = config
         .traces
@@ -192,6 +193,7 @@ async fn run(
     };
     let state = ApiState(Arc::new(ApiServices {
         write_admission: WriteAdmission::new(),
+        local_shard: LocalShard::new(node.clone(), shards.clone(), members),
         gateway: Arc::new(Gateway::new(
             node,
             api.operations.actions(),
@@ -220,15 +222,15 @@ async fn run(
     }));
     let (config, graceful) = (state.config.clone(), GracefulShutdown::new());
     let router = router(api, &state);
-    tokio::spawn(state.gateway.update_search_index());
+    tokio::spawn(state.gateway.reads.update_search_index());
 
-    let api_acceptor = Acceptor::new(&state, &with_console(&state, &router), ListenerKind::Api);
-    let member_acceptor = Acceptor::new(&state, &router, ListenerKind::Members);
+    let api_acceptor = acceptor(&state, &with_console(&state, &router), ListenerKind::Api);
+    let member_acceptor = acceptor(&state, &router, ListenerKind::Members);
     let shard_tasks = state.shards.as_ref().map(|network| {
-        let channels = state.gateway.connect_shards(network.clone());
+        let channels = state.gateway.controls.connect_shards(network.clone());
         network.set_embedded_routes(state.gateway.shard(), Some(member_acceptor.router.clone()));
         let mut reports = AsyncTasks::new(&config.tasks);
-        state.start_shard_reports(&mut reports);
+        state.local_shard.start_reports(&mut reports);
         (AbortOnDrop(tokio::spawn(channels)), reports)
     });
     // Deliveries stop before the requests have drained, and the other tasks after that.
@@ -238,11 +240,11 @@ async fn run(
     if !config.is_read_only {
         crate::service::readiness::start_watching_problems(&state, &mut tasks);
         state.start_audit_tasks(&mut tasks);
-        state.gateway.start_compliance_tasks(&mut tasks);
-        state.gateway.start_activating_rules(&mut tasks);
+        state.gateway.controls.start_compliance_tasks(&mut tasks);
+        state.gateway.controls.start_activating_rules(&mut tasks);
         state.start_control_checks(&mut tasks);
         state.start_reporting_failures(&mut tasks);
-        if config.writer_refusal != Some(crate::service::shard_writers::WriterRefusal::CopiedDirectory) {
+        if config.fencing.writer_refusal != Some(WriterRefusal::CopiedDirectory) {
             (api.start_deliveries)(&state, &mut deliveries);
         }
     } else if let Some(dropbox) = config.audit_dropbox.clone() {
@@ -275,6 +277,30 @@ async fn run(
     result
 }
 
+fn acceptor(state: &ApiState, router: &Router, listener_kind: ListenerKind) -> Acceptor {
+    let config = &state.config;
+    let (load_balancers, tls) = match listener_kind {
+        ListenerKind::Api => (config.load_balancers.clone(), &config.tls.api),
+        ListenerKind::Members => (Vec::new(), &config.tls.members),
+    };
+    Acceptor {
+        router: with_request_middleware(state, router, listener_kind),
+        tls: tls.clone(),
+        tls_required: |headers| error_response(ApiError::TlsRequired, is_grpc(headers)),
+        connections_max: config.max_connections,
+        load_balancers,
+        head_timeout: config.head_timeout,
+        write_timeout: config.write_timeout,
+        connections: state.metrics.connections.clone(),
+        stopping: state.stopping.clone(),
+    }
+}
+
+fn with_request_middleware(state: &ApiState, router: &Router, listener_kind: ListenerKind) -> Router {
+    let middleware = from_fn_with_state((state.clone(), listener_kind), request::request_middleware);
+    router.clone().layer(middleware)
+}
+
 struct AbortOnDrop<T>(tokio::task::JoinHandle<T>);
 
 impl<T> Drop for AbortOnDrop<T> {
@@ -299,7 +325,7 @@ fn router(api: &'static Api, state: &ApiState) -> Router {
             grpc::health_service(state.clone()),
         )
         .merge(grpc::reflection_routes(state.clone()))
-        .merge(shard_peer::routes(state));
+        .merge(shard_calls::routes(state));
     match &state.cluster {
         Some(_) => router
             .route(

@@ -9,11 +9,12 @@ use api_types::ledgers::{Ledger, TrialBalance, TrialBalanceLine};
 use api_types::payments::{Party, PaymentFacts};
 use api_types::problems::ActiveProblem;
 use api_types::transactions::{Posting, TransactionTotals, TransactionUpdate};
-use api_types::values::{Decimal, SignedDecimal};
-use auth::{Filtered, LabeledAccount, Page, ResultNotes, VisibleTransfer, VisibleTrialBalance};
+use api_types::transfers::TransferKind;
+use api_types::values::{Decimal, SignedDecimal, Uint64};
+use gateway::{Filtered, LabeledAccount, Page, ResultNotes, VisibleTransfer, VisibleTrialBalance};
 use ledger::{AccountFlags, AccountReply, Balances, LedgerDescription, TransferReply};
-use node::Withheld;
-use node::{BalanceAt, NodeStatus, WriterLocation};
+use node::{BalanceAt, NodeStatus, Withheld, WriterLocation};
+use schemars::JsonSchema;
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, HashMap};
@@ -158,7 +159,7 @@ pub fn account(
         available_with_overdraft: Option<SignedDecimal>,
         normal_side: Side,
         #[serde(flatten)]
-        label: auth::AccountLabel,
+        label: gateway::AccountLabel,
         #[serde(skip_serializing_if = "Option::is_none")]
         account_number: Option<String>,
         user_data_128: Decimal,
@@ -200,7 +201,7 @@ pub fn account(
 /// Takes the facts of its payment out of a row.
 pub fn take_payment_facts(view: &mut VisibleTransfer) -> PaymentFacts {
     let facts = *view.facts.take().unwrap_or_default();
-    let party = |it: auth::Party| {
+    let party = |it: gateway::Party| {
         Some(Party {
             name: it.name,
             account_number: it.account_number,
@@ -221,7 +222,7 @@ pub fn take_payment_facts(view: &mut VisibleTransfer) -> PaymentFacts {
         inherited_metadata: Some(facts.inherited_metadata).filter(|it| !it.is_empty()),
         incomplete: facts.is_incomplete,
         pooled: facts.is_pooled,
-        closing_entry: controls::accounting_dates::is_closing_entry(&view.transfer),
+        closing_entry: controls_state::accounting_dates::is_closing_entry(&view.transfer),
         accounting_date: view.accounting_date.map(|day| day.to_string()),
     }
 }
@@ -230,7 +231,7 @@ pub fn take_payment_facts(view: &mut VisibleTransfer) -> PaymentFacts {
 pub fn transfer(mut view: VisibleTransfer) -> Result<impl Serialize, ApiError> {
     #[derive(serde::Serialize)]
     struct Transfer<F: Serialize> {
-        kind: &'static str,
+        kind: TransferKind,
         id: Decimal,
         debit_account_id: Decimal,
         credit_account_id: Decimal,
@@ -259,7 +260,11 @@ pub fn transfer(mut view: VisibleTransfer) -> Result<impl Serialize, ApiError> {
     let transfer = &view.transfer;
     Ok(Transfer {
         facts,
-        kind: if view.is_expiry { "expiry" } else { "transfer" },
+        kind: if view.is_expiry {
+            TransferKind::Expiry
+        } else {
+            TransferKind::Transfer
+        },
         id: Decimal(transfer.id.0),
         debit_account_id: Decimal(transfer.debit_account_id.0),
         credit_account_id: Decimal(transfer.credit_account_id.0),
@@ -320,7 +325,7 @@ fn postings(legs: &[VisibleTransfer]) -> Result<Vec<Posting>, ApiError> {
     Ok(postings)
 }
 
-fn transaction_totals(totals: BTreeMap<ledger::LedgerId, auth::LedgerTotals>) -> Vec<TransactionTotals> {
+fn transaction_totals(totals: BTreeMap<ledger::LedgerId, gateway::LedgerTotals>) -> Vec<TransactionTotals> {
     let views = totals.into_iter().map(|(ledger, sums)| TransactionTotals {
         ledger: ledger.0,
         held: Decimal(sums.held),
@@ -331,7 +336,7 @@ fn transaction_totals(totals: BTreeMap<ledger::LedgerId, auth::LedgerTotals>) ->
     views.collect()
 }
 
-pub(crate) fn transaction_update(order: auth::OrderUpdate) -> Result<TransactionUpdate, ApiError> {
+pub(crate) fn transaction_update(order: gateway::OrderUpdate) -> Result<TransactionUpdate, ApiError> {
     let first_leg = &order.legs[0];
     Ok(TransactionUpdate {
         id: Decimal(order.id),
@@ -346,7 +351,7 @@ pub(crate) fn transaction_update(order: auth::OrderUpdate) -> Result<Transaction
 }
 
 /// A transaction as JSON.
-pub fn transaction(id: u128, details: Filtered<auth::Payment>) -> Result<impl Serialize, ApiError> {
+pub fn transaction(id: u128, details: Filtered<gateway::Payment>) -> Result<impl Serialize, ApiError> {
     #[derive(serde::Serialize)]
     struct Transaction<T> {
         id: Decimal,
@@ -355,7 +360,7 @@ pub fn transaction(id: u128, details: Filtered<auth::Payment>) -> Result<impl Se
         user_data_128: Decimal,
         user_data_64: Decimal,
         user_data_32: u32,
-        state: &'static str,
+        state: api_types::payments::PaymentState,
         totals: Vec<TransactionTotals>,
         postings: Vec<Posting>,
         transfers: Vec<T>,
@@ -364,7 +369,7 @@ pub fn transaction(id: u128, details: Filtered<auth::Payment>) -> Result<impl Se
         #[serde(skip_serializing_if = "Option::is_none")]
         metadata_withheld: Option<&'static str>,
     }
-    let auth::PaymentSummary { state, totals } = details.summary();
+    let gateway::PaymentSummary { state, totals } = details.summary();
     let totals = transaction_totals(totals);
     let mut legs = Vec::from_iter(details.into_inner().legs.into_iter().map(|it| it.transfer));
     let postings = postings(&legs)?;
@@ -480,12 +485,20 @@ pub fn trial_balance(visible: Filtered<VisibleTrialBalance>) -> TrialBalance {
     }
 }
 
-/// The readiness check response.
-#[derive(serde::Serialize)]
+/// The node's readiness and progress.
+#[derive(serde::Serialize, JsonSchema)]
+#[schemars(rename = "Ready")]
 pub struct Readiness {
+    /// Whether the node accepts writes.
     ready: bool,
+    /// The last block applied on this node.
+    #[schemars(with = "Uint64")]
     height: Decimal,
+    /// The last block in the history index.
+    #[schemars(with = "Uint64")]
     indexed: Decimal,
+    /// The writer's term.
+    #[schemars(with = "Uint64")]
     epoch: Decimal,
 }
 
@@ -500,29 +513,62 @@ impl From<&NodeStatus> for Readiness {
     }
 }
 
-/// The node's status, including the writer that it knows of.
-#[derive(serde::Serialize)]
+/// The node's status.
+#[derive(serde::Serialize, JsonSchema)]
+#[schemars(rename = "NodeStatus")]
 pub struct StatusView<'a> {
+    /// This member's name; null outside a cluster.
     name: Option<&'a str>,
+    /// The node's current role.
+    #[schemars(extend("enum" = ["writer", "follower"]))]
     role: &'static str,
+    /// The writer that this node knows of; null if there is none, or outside a cluster.
     writer: Option<&'a str>,
+    /// The writer's term.
+    #[schemars(with = "Uint64")]
     epoch: Decimal,
+    /// The last block applied on this node.
+    #[schemars(with = "Uint64")]
     height: Decimal,
+    /// The last block in the history index.
+    #[schemars(with = "Uint64")]
     indexed: Decimal,
+    /// Why the node accepts no writes. Empty if it does.
     reason: String,
+    /// The node's process id.
+    #[schemars(with = "i64")]
     process_id: u32,
+    /// The active rules version.
+    #[schemars(skip_serializing_if = "an_earlier_release_omits_it")]
     rules_version: u32,
+    /// The latest rules version that this binary supports.
+    #[schemars(skip_serializing_if = "an_earlier_release_omits_it")]
     rules_known: u32,
+    /// The live settings that the node applies, or null if it uses none.
     settings: Option<AppliedSettings>,
+    /// The node's active problems.
+    #[schemars(skip_serializing_if = "an_earlier_release_omits_it")]
     problems: Vec<ActiveProblem>,
+    /// The node's memory budget.
+    #[schemars(skip_serializing_if = "an_earlier_release_omits_it")]
     memory: MemoryView,
 }
 
-#[derive(serde::Serialize)]
+/// The node's memory budget.
+#[derive(serde::Serialize, JsonSchema)]
+#[schemars(inline)]
 struct MemoryView {
+    /// The memory that the process may use.
+    #[schemars(with = "Uint64")]
     limit_bytes: Decimal,
+    /// The size of all live allocations.
+    #[schemars(with = "Uint64")]
     allocated_bytes: Decimal,
+    /// What requests have reserved.
+    #[schemars(with = "Uint64")]
     reserved_bytes: Decimal,
+    /// How full the memory for accounts, holds and scheduled transfers is. At 100, new ones are refused.
+    #[schemars(with = "u32")]
     state_percent: u64,
 }
 
@@ -537,11 +583,17 @@ impl From<&budget::Budget> for MemoryView {
     }
 }
 
-/// The settings that a node applies.
-#[derive(serde::Serialize)]
+/// The live settings that the node applies, or null if it uses none.
+#[derive(serde::Serialize, JsonSchema)]
+#[schemars(inline)]
 struct AppliedSettings {
+    /// The version of the settings in etcd, or null if there is none.
+    #[schemars(with = "Option<Uint64>")]
     version: Option<Decimal>,
+    /// The source of the settings.
+    #[schemars(extend("enum" = ["etcd", "copy", "file"]))]
     origin: &'static str,
+    /// Why newer settings were not applied, or null if there is no problem.
     problem: Option<String>,
 }
 

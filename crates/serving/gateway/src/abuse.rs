@@ -9,7 +9,7 @@ use crate::{AuthError, Caller};
 use detector::AbuseDetector;
 use http::{HeaderMap, header};
 use node::Share;
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{BuildHasher as _, RandomState};
 use std::net::{IpAddr, Ipv6Addr};
 
 #[derive(Default)]

@@ -16,7 +16,7 @@ pub(crate) fn limit(node: &Node, query: &mut SearchQuery) {
     let end = TimestampNs(
         node.ledger_time()
             .0
-            .saturating_sub(controls::privacy::days_after(0, days)),
+            .saturating_sub(controls_state::privacy::days_after(0, days)),
     );
     match privacy.holds().len() {
         0 => query.from = query.from.max(Some(end)),

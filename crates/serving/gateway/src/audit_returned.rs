@@ -3,7 +3,7 @@
 
 use crate::audit_resolver::is_consecutive;
 use crate::auditing::{WRITE_IDS_MAX, record_of};
-use crate::{EventPage, EventSubject, FeedBody, FeedEntry, Gateway, Request, VisibleTransfer};
+use crate::{Enforcer, EventPage, EventSubject, FeedBody, FeedEntry, Request, VisibleTransfer};
 use evidence::record::{OK, Record, Subject, SubjectKind};
 use ledger::{CreateTransferResult, Transfer, TransferFlags};
 use std::time::Duration;
@@ -41,7 +41,7 @@ impl Request<'_> {
     }
 }
 
-impl Gateway {
+impl Enforcer {
     /// A webhook's read belongs to no client's request, so it gets a record of its own.
     pub(crate) fn note_events(&self, request: Request<'_>, page: &EventPage) {
         if !self.trail.is_recording() {

@@ -1,12 +1,12 @@
 //! Adds the subject that a change's contract declares to its audit record, so that no handler can forget it. The write
 //! path notes the accounts and transfers of ledger commands itself.
 
-use crate::{Gateway, Request};
-use access::Change;
-use controls::compliance::{ComplianceAction, ComplianceSetting};
-use controls::contract::{AuditSubject, ChangeKind};
-use controls::privacy::{PrivacyAction, PrivacySetting};
-use controls::{Action, Setting};
+use crate::{Enforcer, Request};
+use access_state::Change;
+use controls_state::compliance::{ComplianceAction, ComplianceSetting};
+use controls_state::contract::{AuditSubject, ChangeKind};
+use controls_state::privacy::{PrivacyAction, PrivacySetting};
+use controls_state::{Action, Setting};
 use evidence::record::SubjectKind;
 use history::Filter;
 use ledger::EVENTS_PER_REQUEST_MAX;
@@ -28,7 +28,7 @@ fn note(request: Request<'_>, change: ChangeKind, ids: impl FnOnce() -> Vec<u128
     request.note_missing(kind, ids());
 }
 
-impl Gateway {
+impl Enforcer {
     pub(crate) fn note_subjects(&self, request: Request<'_>, body: &RequestBody) {
         match body {
             RequestBody::Controls(command) => {

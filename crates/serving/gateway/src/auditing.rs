@@ -1,13 +1,12 @@
 //! Writes the audit record of a request, and decides who may read evidence.
 
-use crate::audit_expiry;
 use crate::audit_resolver::{SubjectResolver, is_consecutive};
 use crate::caller::Proof;
-use crate::{AuthError, Caller, Gateway, Identity, Permission, Request, Write};
-use access::Access;
+use crate::{AuthError, Caller, Enforcer, Identity, Permission, Request, Write, audit_expiry};
+use access_state::Access;
 use audit::{AuditError, IntentGuard, SearchPage, SearchQuery, Trail};
 use boxed_async::boxed;
-use controls::Action;
+use controls_state::Action;
 use evidence::record::{BATCH_OPERATIONS, INTERRUPTED, OK, PERMISSION_DENIED, Record, Subject, SubjectKind};
 use ledger::{CreateTransferResult, Transfer, TransferFlags, TransferId};
 use node::{Node, Reply, RequestBody, SubmitError, SystemClock};
@@ -210,7 +209,7 @@ impl Request<'_> {
     pub(crate) fn is_from_person(&self) -> bool {
         self.caller
             .actor()
-            .is_some_and(|it| it.kind == access::ActorKind::Person)
+            .is_some_and(|it| it.kind == access_state::ActorKind::Person)
     }
 
     /// Like [`Self::note`], without the ids that the record has already.
@@ -263,7 +262,7 @@ impl Request<'_> {
     }
 }
 
-impl Gateway {
+impl Enforcer {
     /// The audit trail. Exports and proofs of transfers need [`Gateway::require_all_books`], and records
     /// must be read through [`Gateway::search_audit`].
     #[must_use]
@@ -294,7 +293,7 @@ impl Gateway {
                 body,
                 RequestBody::LockImports(_) | RequestBody::RenewImportLocks(_)
             )
-            && self.node.rules_version() >= controls::AUDIT_INTENTS_SINCE
+            && self.node.rules_version() >= controls_state::AUDIT_INTENTS_SINCE
         {
             let mut collected = notes.lock();
             collected.guard.get_or_insert_with(|| self.trail.intent_guard());

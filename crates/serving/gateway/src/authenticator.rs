@@ -6,8 +6,8 @@
 
 use crate::caller::{Proof, TokenClaims};
 use crate::login::service_account_of;
-use crate::{AuthError, Caller, Gateway, Identity};
-use access::{Access, ActorKind, Key, KeyVerifier};
+use crate::{AuthError, Caller, Enforcer, Identity};
+use access_state::{Access, ActorKind, Key, KeyVerifier};
 use connect::tls::PeerCertificate;
 use data_encoding::BASE64URL_NOPAD;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
@@ -66,7 +66,7 @@ impl Authenticator {
     }
 }
 
-impl Gateway {
+impl Enforcer {
     /// Returns an updated caller for a stream that monitoring opened before the user `probe` existed. Any other
     /// credential is created after its user, so its caller never needs this.
     #[must_use]
@@ -109,8 +109,9 @@ impl Gateway {
             None if is_member => Caller::new(Identity::Member, network),
             _ => Caller::new(self.identify(&access, certificate, headers).await?, network),
         };
-        caller.wants_proposal = crate::approvals::header_flag(headers, "Shanraq-Propose")?;
-        caller.wants_review = crate::approvals::header_flag(headers, "Shanraq-Review")? == Some(true);
+        caller.wants_proposal = crate::controls::approvals::header_flag(headers, "Shanraq-Propose")?;
+        caller.wants_review =
+            crate::controls::approvals::header_flag(headers, "Shanraq-Review")? == Some(true);
         caller.durability = self.durability_notes(headers)?;
         if access.requires_authentication() && listener == ListenerKind::Api {
             self.abuse.check_credentials(&caller, headers)?;
@@ -142,7 +143,7 @@ impl Gateway {
         }
         // A JWT has three parts.
         if token.split('.').count() == 3 {
-            let claims = Box::pin(self.logins.verify_token(access.clone(), token)).await?;
+            let claims = Box::pin(self.login_service.verify_token(access.clone(), token)).await?;
             return identity_from_token(access, claims);
         }
         let Some((id, secret)) = split_access_key(token) else {
@@ -217,7 +218,7 @@ impl Gateway {
 
 fn monitor_identity(access: &Access) -> Identity {
     let probe = access
-        .actor_by_name(access::PROBE)
+        .actor_by_name(access_state::PROBE)
         .filter(|actor| !actor.is_disabled);
     Identity::Monitor(probe.cloned())
 }

@@ -8,8 +8,8 @@ use crate::authenticator::KEY_REVOKED;
 use crate::caller::Proof;
 use crate::login::{is_invitation, service_account_of, sign_on_issuer};
 use crate::users::presents_recovered_key;
-use crate::{Action, AuthError, Caller, Identity, PROBE_LEDGER, Permission};
-use access::{Access, Actor, ActorKind, Key};
+use crate::{Action, AuthError, Caller, Identity, Permission};
+use access_state::{Access, Actor, ActorKind, Key, PROBE_LEDGER};
 use arc_swap::ArcSwapOption;
 use ledger::{ActorId, TimestampNs};
 use node::{Node, SystemClock};
@@ -339,7 +339,7 @@ fn monitor_permissions(access: &Access, action: &Action) -> Result<Permissions, 
         return Ok(Permissions::All);
     }
     match access
-        .actor_by_name(access::PROBE)
+        .actor_by_name(access_state::PROBE)
         .is_some_and(|probe| !probe.is_disabled)
     {
         true => Ok(Permissions::ProbeLedgerOnly),

@@ -2,7 +2,7 @@
 
 use crate::Action;
 use crate::login::NameRule;
-use access::{Actor, Key};
+use access_state::{Actor, Key};
 use ledger::ActorId;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;

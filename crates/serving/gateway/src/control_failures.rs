@@ -2,9 +2,9 @@
 //!
 //! Invariant: a failure stays in a file until the replicated state has its case, so a restart cannot clear it.
 
-use crate::Gateway;
-use controls::{Action, CaseKind, FAILURE_CASES_SINCE, Refusal};
+use crate::Enforcer;
 use controls_report::Failure;
+use controls_state::{Action, CaseKind, FAILURE_CASES_SINCE, Refusal};
 use ledger::ActorId;
 use node::{RequestBody, SubmitError, SystemClock};
 use std::collections::BTreeMap;
@@ -69,7 +69,7 @@ impl PendingFailures {
     }
 }
 
-impl Gateway {
+impl Enforcer {
     fn lock_failures(&self) -> MutexGuard<'_, PendingFailures> {
         self.pending_failures
             .lock()
@@ -151,7 +151,7 @@ impl Gateway {
         };
         let request = node::Request {
             actor: ActorId(0),
-            body: RequestBody::Controls(Box::new(controls::Command::new(0, action))),
+            body: RequestBody::Controls(Box::new(controls_state::Command::new(0, action))),
             deadline: None,
         };
         match self.node.submit_and_wait(request).await {

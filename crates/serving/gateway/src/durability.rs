@@ -2,16 +2,15 @@
 //!
 //! Without regions, nothing here runs: a caller then has no [`DurabilityNotes`].
 
-use crate::books::decrypt;
-use crate::{AuthError, Caller, Gateway, Request};
+use crate::documents::decrypt;
+use crate::{AuthError, Caller, Enforcer, Request};
 use arc_swap::ArcSwap;
-use controls::contract::ChangeKind;
+use controls_state::contract::ChangeKind;
 use http::HeaderMap;
 use ledger::{CONTROLS_SINCE, Height, LedgerId, TimestampNs};
 use node::{RequestBody, SubmitError};
 use records::Collection;
-use regions::{Durability, Need, Priority};
-use serde::{Deserialize, Serialize};
+use regions::{Durability, LedgerDurability, Need, Priority};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
@@ -19,14 +18,6 @@ use wire::DURABILITY;
 
 /// The user attribute that selects a [`Priority`].
 const PRIORITY_ATTRIBUTE: &str = "priority";
-
-/// A ledger's setting. Its JSON form is stored in the journal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LedgerDurability {
-    pub durability: Durability,
-    /// Whether a `region` ledger continues as `local` while the partner region is gone.
-    pub may_degrade: bool,
-}
 
 /// What one request asked for, and what it got.
 #[derive(Debug)]
@@ -50,30 +41,6 @@ pub(crate) struct DurabilityCache(ArcSwap<(TimestampNs, Arc<LedgerDurabilities>)
 
 /// The settings of all ledgers that have one.
 pub type LedgerDurabilities = BTreeMap<LedgerId, LedgerDurability>;
-
-impl LedgerDurability {
-    /// Whether this setting loses fewer writes than the other one. `None` is the default.
-    #[must_use]
-    pub fn is_stronger_than(self, other: Option<Self>) -> bool {
-        self.need() > other.map_or(Need::Local, Self::need)
-    }
-
-    fn describe(self) -> &'static str {
-        match self.need() {
-            Need::Local => "local",
-            Need::RegionIfPaired => "region, or local while the partner is gone",
-            Need::Region | Need::RegionAlways => "region",
-        }
-    }
-
-    fn need(self) -> Need {
-        match (self.durability, self.may_degrade) {
-            (Durability::Local, _) => Need::Local,
-            (Durability::Region, true) => Need::RegionIfPaired,
-            (Durability::Region, false) => Need::Region,
-        }
-    }
-}
 
 impl DurabilityNotes {
     /// Empty notes for another request of the same stream.
@@ -141,7 +108,7 @@ fn priority_of(caller: &Caller) -> Priority {
     }
 }
 
-impl Gateway {
+impl Enforcer {
     /// Reads a request's durability header.
     pub(crate) fn durability_notes(
         &self,
@@ -211,7 +178,7 @@ impl Gateway {
         let current = self.ledger_durabilities()?.get(&ledger).copied();
         let lowering = current
             .filter(|it| it.is_stronger_than(Some(setting)))
-            .map(|current| controls::Difference {
+            .map(|current| controls_state::Difference {
                 item: format!("durability of ledger {}", ledger.0),
                 before: current.describe().to_owned(),
                 after: setting.describe().to_owned(),
@@ -295,7 +262,7 @@ impl Gateway {
         let RequestBody::Controls(command) = body else {
             return Vec::new();
         };
-        let controls::Action::Approve { proposal, .. } = command.action else {
+        let controls_state::Action::Approve { proposal, .. } = command.action else {
             return Vec::new();
         };
         let controls = self.node.controls();

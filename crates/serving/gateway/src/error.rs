@@ -86,7 +86,7 @@ pub enum AuthError {
     #[error(transparent)]
     Audit(#[from] audit::AuditError),
     #[error(transparent)]
-    Compliance(#[from] compliance::ComplianceError),
+    Compliance(#[from] compliance_jobs::ComplianceError),
     #[error(transparent)]
     Privacy(#[from] privacy::PrivacyError),
 }

@@ -2,8 +2,8 @@
 //! uses the evaluator that decides real requests.
 
 use crate::action::LOOKUP_ACCOUNTS;
-use crate::{Action, AuthError, Gateway, Permission, Request, evaluator};
-use access::Actor;
+use crate::{Action, AuthError, Permission, Request, Users, evaluator};
+use access_state::Actor;
 use ledger::AccountId;
 use node::SystemClock;
 use policy::{Environment, Event, Flags, Party, Policies};
@@ -161,7 +161,7 @@ impl TrialRequest {
     }
 }
 
-impl Gateway {
+impl Users {
     /// Explains whether the user `name` may perform `operation`, under the `draft` policies or else the active
     /// ones. Omitted details come only from accounts that the caller may read.
     pub async fn explain_policy(
@@ -205,7 +205,10 @@ impl Gateway {
         if ids.is_empty() || self.admit(request.caller, action).is_err() {
             return Ok(());
         }
-        let found = self.lookup_accounts(Request { action, ..request }, ids).await?;
+        let found = self
+            .reads
+            .lookup_accounts(Request { action, ..request }, ids)
+            .await?;
         let found = found.into_inner().items;
         trial.fill_from_accounts(|id| {
             let account = &found.iter().find(|view| view.account.id.0 == id)?.account;

@@ -12,28 +12,24 @@ mod throttle;
 
 pub use factors::{TotpEnrollment, factor_type};
 pub(crate) use factors::{has_second_factor, remove_credentials};
-pub(crate) use issuers::ISSUER_SETTING_PREFIX;
 pub use issuers::{IssuerSetting, SignOnProvider, SignOnSetting, stored_issuers};
 pub use own::CredentialUpdate;
 pub(crate) use own::not_a_person_error;
 pub use passkeys::{OwnPasskey, PasskeyChallenge, PasskeyResponse};
-pub(crate) use past_sign_ons::NameRule;
-pub(crate) use past_sign_ons::PastSignOns;
+pub(crate) use past_sign_ons::{NameRule, PastSignOns};
 pub(crate) use sessions::own_access_only;
 pub use sessions::{NewSession, PasswordLogin};
 pub use sign_on::{SignedOnUser, challenge};
 pub(crate) use sign_on::{service_account_of, sign_on_issuer};
 
-use crate::AuthError;
-use crate::OutboundConfig;
-use crate::authorizer::SECOND_NS;
 use crate::caller::TokenClaims;
-use access::{Access, Actor, ActorKind, Change, Credential, Key};
-use identity::issuer::Identity;
-use identity::local::{ClientTrust, Hasher, KnownDevice, PasswordCheck, RelyingParty, network_of};
-use identity::{IdentityError, Seed};
+use crate::{AuthError, Enforcer, OutboundConfig, Users};
+use access_state::{Access, Actor, ActorKind, Change, Credential, Key};
 use issuers::Issuers;
 use ledger::TimestampNs;
+use login_methods::issuer::Identity;
+use login_methods::local::{ClientTrust, Hasher, KnownDevice, PasswordCheck, RelyingParty, network_of};
+use login_methods::{IdentityError, Seed};
 use node::{Node, SubmitError, SystemClock};
 use secrets::Secrets;
 use serde::Serialize;
@@ -45,6 +41,13 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 use throttle::LoginThrottle;
+
+/// The operations with which people log in and manage their own credentials.
+pub struct Logins {
+    pub(crate) enforcer: Arc<Enforcer>,
+    pub(crate) users: Users,
+    pub(crate) past_sign_ons: PastSignOns,
+}
 
 /// The retry delay when all password hashing slots are in use.
 const BUSY_RETRY_AFTER: Duration = Duration::from_secs(1);

@@ -1,10 +1,9 @@
 //! The operations on the placement of shards, and the node's side of the traffic between shards.
 
-use crate::{AuthError, Caller, Gateway, Identity, Request};
-use controls::contract::ChangeKind;
+use crate::{AuthError, Caller, Enforcer, Identity, Request};
+use controls_state::contract::ChangeKind;
 use ledger::SHARDS_SINCE;
-use node::{GrowthError, Node, Placement, ShardId, ShardStatus, ShardTransport};
-use std::convert::Infallible;
+use node::{GrowthError, Node, Placement, ShardId, ShardStatus};
 use std::sync::Arc;
 
 /// Serves the calls of other shards, which are neither authorized nor filtered. Only a node can obtain one.
@@ -30,7 +29,7 @@ impl From<GrowthError> for AuthError {
     }
 }
 
-impl Gateway {
+impl Enforcer {
     /// The shard that this node holds.
     #[must_use]
     pub fn shard(&self) -> ShardId {
@@ -79,32 +78,6 @@ impl Gateway {
         (self.node).derive_beside(transaction, wire::derive_leg_id(transaction, index))
     }
 
-    /// Connects the node with the other shards. The returned future does its background work for them.
-    pub fn connect_shards(
-        self: &Arc<Self>,
-        transport: Arc<dyn ShardTransport>,
-    ) -> impl Future<Output = Infallible> + use<> {
-        self.node.connect_shards(transport);
-        let gateway = self.clone();
-        async move {
-            tokio::select! {
-                never = gateway.node.run_channels() => never,
-                never = gateway.book_approved_payments() => never,
-            }
-        }
-    }
-
-    /// See [`Node::writer_heights`].
-    #[must_use]
-    pub fn writer_heights(&self) -> Option<node::WriterHeights> {
-        self.node.writer_heights()
-    }
-
-    /// See [`Node::has_block`].
-    pub async fn has_block(&self, height: ledger::Height, hash: [u8; 32]) -> Option<bool> {
-        self.node.has_block(height, hash).await
-    }
-
     /// Admits a caller that holds the data keys, whether or not authentication is enabled.
     ///
     /// # Errors
@@ -116,11 +89,6 @@ impl Gateway {
                 "only nodes with this ledger's key file may call this service",
             )),
         }
-    }
-
-    /// See [`Node::writer_health`]. It holds no ledger data.
-    pub async fn writer_health(&self) -> Option<node::WriterHealth> {
-        self.node.writer_health().await
     }
 
     /// What a shard has in progress with the others, or `None` if it has no writer that answers in time.
@@ -152,7 +120,7 @@ impl Gateway {
         // A request that is bound to fail needs no approval, and its sender should learn why at once.
         if let Some(conflict) = self.node.controls().conflict_with_shards() {
             return Err(
-                node::SubmitError::ControlsRefused(controls::Refusal::NotWithShards(conflict)).into(),
+                node::SubmitError::ControlsRefused(controls_state::Refusal::NotWithShards(conflict)).into(),
             );
         }
         if shard.0 > self.shard_count() {
@@ -161,7 +129,7 @@ impl Gateway {
                 self.shard_count()
             )));
         }
-        let addition = (shard.0 == self.shard_count()).then(|| controls::Difference {
+        let addition = (shard.0 == self.shard_count()).then(|| controls_state::Difference {
             item: format!("shard {shard}"),
             before: String::new(),
             after: "added for good, which rules out daily totals and limits per user".to_owned(),

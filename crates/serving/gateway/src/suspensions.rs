@@ -2,8 +2,8 @@
 
 use crate::abuse::network_of;
 use crate::caller::Proof;
-use crate::{AuthError, Caller, Gateway, Identity};
-use controls::Suspended;
+use crate::{AuthError, Caller, Enforcer, Identity};
+use controls_state::Suspended;
 use ledger::TimestampNs;
 use node::{Node, SystemClock};
 use std::net::IpAddr;
@@ -29,7 +29,7 @@ pub(crate) fn check_credential(node: &Node, caller: &Caller, now: TimestampNs) -
     check(node, &target, now)
 }
 
-impl Gateway {
+impl Enforcer {
     /// Fails while the address is suspended, or blocked by this node.
     pub(crate) fn check_may_log_in(&self, address: IpAddr) -> Result<(), AuthError> {
         let network = Suspended::Network(network_of(address.to_canonical()));

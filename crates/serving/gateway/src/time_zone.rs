@@ -1,10 +1,8 @@
 //! The bank's time zone: the setting, or else the zone of the stored payment mapping, or else UTC.
 
-use crate::{AuthError, Gateway, Request};
+use crate::{AuthError, Enforcer, Request};
 use arc_swap::ArcSwapOption;
-use controls::compliance::{
-    ACCOUNTING_SINCE, Calendar, Caps, ComplianceAction, ComplianceSetting, LimitSubject,
-};
+use controls_state::compliance::{ACCOUNTING_SINCE, ComplianceAction};
 use jiff::tz::TimeZone;
 use ledger::TimestampNs;
 use serde::Deserialize;
@@ -41,7 +39,7 @@ fn zone_in_mapping(text: &str) -> Option<String> {
     Some(toml::from_str::<Mapping>(text).ok()?.bank.time_zone)
 }
 
-impl Gateway {
+impl Enforcer {
     /// The only source of the bank's time zone.
     ///
     /// # Errors
@@ -93,8 +91,8 @@ impl Gateway {
         !self.is_in_cluster || self.node.rules_version() >= version
     }
 
-    fn can_journal_time_zone(&self) -> bool {
-        !self.is_in_cluster || self.node.rules_version() >= controls::TIME_ZONE_SINCE
+    pub(crate) fn can_journal_time_zone(&self) -> bool {
+        !self.is_in_cluster || self.node.rules_version() >= controls_state::TIME_ZONE_SINCE
     }
 
     /// Copies the mapping's zone to the controls, because only shard 0 holds the mapping.
@@ -104,7 +102,7 @@ impl Gateway {
         if is_known || !self.can_journal_time_zone() {
             return Ok(());
         }
-        let action = controls::Action::Compliance(ComplianceAction::MappingTimeZone(name));
+        let action = controls_state::Action::Compliance(ComplianceAction::MappingTimeZone(name));
         // The mapping is already stored, so no error may say that nothing was done.
         self.act(request, action)
             .await
@@ -113,13 +111,13 @@ impl Gateway {
     }
 
     /// Lets the entries and closes so far keep their days, before the zone becomes `next`.
-    async fn keep_zone(&self, request: Request<'_>, next: &str) -> Result<(), AuthError> {
+    pub(crate) async fn keep_zone(&self, request: Request<'_>, next: &str) -> Result<(), AuthError> {
         let name = self.time_zone()?.name.unwrap_or_else(|| "UTC".to_owned());
         let is_kept = self.node.controls().compliance().first_zone().is_some();
         if is_kept || name == next || !self.all_nodes_have_rules(ACCOUNTING_SINCE) {
             return Ok(());
         }
-        let action = controls::Action::Compliance(ComplianceAction::KeepTimeZone(name));
+        let action = controls_state::Action::Compliance(ComplianceAction::KeepTimeZone(name));
         self.act(request, action).await.map(drop)
     }
 
@@ -135,48 +133,5 @@ impl Gateway {
                     .await
             }
         }
-    }
-
-    /// Sets the time zone by its IANA name.
-    pub async fn set_time_zone(&self, request: Request<'_>, name: &str) -> Result<(), AuthError> {
-        self.require_all_books(request)?;
-        let calendar = TimeZone::get(name.trim()).ok().and_then(|zone| {
-            // A name such as `localtime` means another zone on each machine.
-            let name = zone
-                .iana_name()
-                .filter(|name| name.contains('/') || *name == "UTC")?;
-            Some(Calendar::new(name, &zone))
-        });
-        let calendar = calendar.ok_or_else(|| {
-            AuthError::invalid_field("/time_zone", "must be UTC or a name such as Asia/Almaty")
-        })?;
-        self.keep_zone(request, calendar.name()).await?;
-        self.set_compliance(request, ComplianceSetting::TimeZone(calendar))
-            .await
-    }
-
-    /// Sets or removes a limit. It counts local days if the bank has a time zone.
-    pub async fn set_limit(
-        &self,
-        request: Request<'_>,
-        ledger: u32,
-        subject: LimitSubject,
-        mut caps: Option<Caps>,
-    ) -> Result<(), AuthError> {
-        let bank = self.time_zone()?;
-        let mut calendar = None;
-        if let (Some(caps), Some(name)) = (&mut caps, &bank.name)
-            && self.can_journal_time_zone()
-        {
-            caps.has_local_days = true;
-            calendar = (!bank.is_set).then(|| Calendar::new(name, &bank.zone));
-        }
-        let setting = ComplianceSetting::Limit {
-            ledger,
-            subject,
-            caps,
-            calendar,
-        };
-        self.set_compliance(request, setting).await
     }
 }

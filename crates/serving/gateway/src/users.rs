@@ -17,15 +17,22 @@ pub use key_file::{Bootstrap, Recovery, bootstrap_message, recovery_message, wit
 pub use setup_link::{SETUP_LINK_LIFETIME_S, setup_token};
 
 use crate::authorizer::{CurrentUser, SECOND_NS, current_user};
-use crate::gateway::unexpected_reply;
+use crate::controls::rules_activation::unexpected_reply;
 use crate::login::{INVITATION_NOTE, is_invitation, not_a_person_error, own_access_only, sign_on_issuer};
-use crate::{AuthError, Gateway, Request};
-use access::{Access, Actor, ActorKind, Change, ChangeResult, Key};
+use crate::{AuthError, Enforcer, Reads, Request};
+use access_state::{Access, Actor, ActorKind, Change, ChangeResult, Key};
 use ledger::{ACCESS_SINCE, ActorId};
 use node::{Preconditions, Reply, RequestBody, SubmitError, SystemClock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The operations on users, keys, issuers and policies.
+#[derive(Clone)]
+pub struct Users {
+    pub(crate) enforcer: Arc<Enforcer>,
+    pub(crate) reads: Reads,
+}
 
 /// How long an invitation is valid.
 const INVITATION_LIFETIME_NS: u64 = 3 * 86_400 * SECOND_NS;
@@ -108,7 +115,7 @@ fn remember_credential(user: &Actor) -> Option<Change> {
     (user.kind == ActorKind::Person).then(|| Change::mark_had_credential(&user.name))
 }
 
-impl Gateway {
+impl Users {
     pub async fn add_user(&self, request: Request<'_>, user: NewUser) -> Result<(), AuthError> {
         let add_user = Change::AddActor {
             name: user.name,
@@ -313,7 +320,7 @@ impl Gateway {
 
     /// Authorizes the operation, lets `plan` authorize and list its changes, and applies them in the caller's
     /// name.
-    async fn manage_access(
+    pub(crate) async fn manage_access(
         &self,
         request: Request<'_>,
         plan: impl Fn(&Access, Manager<'_>) -> Result<Vec<Change>, AuthError>,
@@ -341,7 +348,7 @@ impl Gateway {
 
     /// Applies the changes that `plan` lists, in the name of the author that it returns. It plans again if
     /// access changed meanwhile.
-    async fn plan_and_apply(
+    pub(crate) async fn plan_and_apply(
         &self,
         request: Request<'_>,
         preconditions: Preconditions,

@@ -3,102 +3,50 @@
 //! A webhook reads events as its owner, under the owner's current roles and policies.
 
 use crate::action::LIST_EVENTS;
-use crate::books::decrypt;
 use crate::caller::Proof;
-use crate::{AuthError, Caller, Gateway, Identity, Permission, Request};
+use crate::documents::decrypt;
+use crate::{AuthError, Caller, Enforcer, Identity, Permission, Request};
 use boxed_async::boxed;
-use controls::contract::ChangeKind;
+use controls_state::contract::ChangeKind;
 use ledger::{ActorId, TimestampNs};
 use node::ReadError;
-use records::Collection;
+use records::{Collection, Webhook, WebhookProgress};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+/// The operations on webhooks.
+pub struct Webhooks {
+    pub(crate) enforcer: Arc<Enforcer>,
+    /// Serializes changes, each of which reads a document and replaces it.
+    pub(crate) changes: tokio::sync::Mutex<()>,
+}
 
 const WEBHOOKS_MAX: usize = 100;
 /// Older versions cannot read the webhooks' collections.
 const WEBHOOKS_SINCE: u32 = ledger::PRIVACY_SINCE;
 
-/// An endpoint that receives events. Its JSON form is stored in the journal, and `null` stands for a removed one.
-#[derive(Clone, Serialize, Deserialize)]
-pub struct Webhook {
-    /// The owner's actor id. 0 if authentication was disabled.
-    pub owner: u128,
-    pub url: String,
-    /// Empty selects all event types.
-    pub types: Vec<String>,
-    /// The most events in one request.
-    pub batch_max: u32,
-    /// In nanoseconds since 1970.
-    pub created_at: u64,
-    pub secret: String,
-    /// Earlier secrets, oldest first, each with the time until which it signs too.
-    pub previous_secrets: Vec<(String, u64)>,
-    /// Where delivery starts. Each replay replaces it.
-    pub start: WebhookProgress,
-}
-
-/// How far delivery has come. Its JSON form is stored in the journal.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WebhookProgress {
-    /// The number of replays. Progress from before the last one is ignored.
-    pub generation: u64,
-    pub cursor: String,
-    /// The endpoint answered 410 Gone, which stops delivery until a replay.
-    pub is_gone: bool,
-}
-
-impl Webhook {
-    /// Whether the fields that an update can change are equal.
-    #[must_use]
-    pub fn has_settings_of(&self, other: &Self) -> bool {
-        self.url == other.url && self.types == other.types && self.batch_max == other.batch_max
-    }
-
-    /// Whether it sends anything that the approval of `approved` did not cover.
-    fn exceeds(&self, approved: &Self) -> bool {
-        let has_other_types =
-            self.types.is_empty() || self.types.iter().any(|it| !approved.types.contains(it));
-        self.url != approved.url || (has_other_types && !approved.types.is_empty())
-    }
-
-    /// The URL without its path and query.
-    fn origin(&self) -> String {
-        let (scheme, rest) = self.url.split_once("://").unwrap_or_default();
-        let host = rest.split(['/', '?']).next().unwrap_or_default();
-        format!("{scheme}://{host}")
-    }
-
-    fn without_secrets(self) -> Self {
-        Self {
-            url: self.origin(),
-            secret: String::new(),
-            previous_secrets: Vec::new(),
-            ..self
-        }
-    }
-
-    /// What an approver sees. The path and the query may hold a token, so only their hash is shown.
-    fn describe(&self) -> controls::Difference {
-        let origin = self.origin();
-        let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, self.url.as_bytes());
-        let types = if self.types.is_empty() {
-            "all events".to_owned()
-        } else {
-            self.types.join(", ")
-        };
-        controls::Difference {
-            item: "new webhook".to_owned(),
-            before: String::new(),
-            after: format!(
-                "{origin}\nreceives {types}\nSHA-256 of the URL: {}",
-                storage::hex(hash.as_ref())
-            ),
-        }
+/// What an approver sees. The path and the query may hold a token, so only their hash is shown.
+fn describe(webhook: &Webhook) -> controls_state::Difference {
+    let origin = webhook.origin();
+    let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, webhook.url.as_bytes());
+    let types = if webhook.types.is_empty() {
+        "all events".to_owned()
+    } else {
+        webhook.types.join(", ")
+    };
+    controls_state::Difference {
+        item: "new webhook".to_owned(),
+        before: String::new(),
+        after: format!(
+            "{origin}\nreceives {types}\nSHA-256 of the URL: {}",
+            storage::hex(hash.as_ref())
+        ),
     }
 }
 
-impl Gateway {
+impl Webhooks {
     fn read_document<T: DeserializeOwned>(
         &self,
         collection: Collection,
@@ -226,7 +174,7 @@ impl Gateway {
 
     /// Stores a new webhook of the caller, and returns its id.
     pub async fn create_webhook(&self, request: Request<'_>, webhook: &Webhook) -> Result<u128, AuthError> {
-        let _only_change = self.webhook_changes.lock().await;
+        let _only_change = self.changes.lock().await;
         self.admit(request.caller, request.action)?;
         self.require_webhook_owner(request, webhook)?;
         self.check_new_url(webhook)?;
@@ -237,7 +185,7 @@ impl Gateway {
         }
         let id = self.webhook_ids().last().map_or(1, |last| last + 1);
         let write = self.write_document(request, Collection::Webhooks, id, Some(webhook));
-        self.with_second_person(request, ChangeKind::Webhook, Some(webhook.describe()), write)
+        self.with_second_person(request, ChangeKind::Webhook, Some(describe(webhook)), write)
             .await?;
         Ok(id)
     }
@@ -250,7 +198,7 @@ impl Gateway {
         id: u128,
         change: impl FnOnce(&mut Webhook),
     ) -> Result<Webhook, AuthError> {
-        let _only_change = self.webhook_changes.lock().await;
+        let _only_change = self.changes.lock().await;
         let mut webhook = self.webhook(request, id)?;
         self.require_webhook_owner(request, &webhook)?;
         let before = webhook.clone();
@@ -258,10 +206,10 @@ impl Gateway {
         if webhook.url != before.url {
             self.check_new_url(&webhook)?;
         }
-        let difference = webhook.exceeds(&before).then(|| controls::Difference {
+        let difference = webhook.exceeds(&before).then(|| controls_state::Difference {
             item: format!("webhook {id}"),
-            before: before.describe().after,
-            after: webhook.describe().after,
+            before: describe(&before).after,
+            after: describe(&webhook).after,
         });
         if difference.is_some() {
             let create = self
@@ -280,7 +228,7 @@ impl Gateway {
 
     /// Removes one of [`Self::webhooks`], and returns it.
     pub async fn remove_webhook(&self, request: Request<'_>, id: u128) -> Result<Webhook, AuthError> {
-        let _only_change = self.webhook_changes.lock().await;
+        let _only_change = self.changes.lock().await;
         let webhook = self.webhook(request, id)?;
         self.write_document(request, Collection::Webhooks, id, None::<&Webhook>)
             .await?;

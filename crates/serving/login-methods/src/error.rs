@@ -56,12 +56,6 @@ impl IdentityError {
             Self::Stored(_) => "IDN-0005",
         }
     }
-
-    /// Whether a retry may succeed soon.
-    #[must_use]
-    pub fn is_retryable(&self) -> bool {
-        matches!(self, Self::IssuerRequest { .. } | Self::Busy)
-    }
 }
 
 /// A stored value cannot be parsed: it is corrupt, or a newer version wrote it.

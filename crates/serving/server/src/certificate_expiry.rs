@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use metrics::{Collector, Exposition};
 use node::Node;
 use node::problems::CERTIFICATE_INVALID;
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
-use service::tls_config::TlsConfig;
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
+use runtime::tls_config::TlsConfig;
 use std::sync::Arc;
 use std::time::Duration;
 

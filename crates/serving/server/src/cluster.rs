@@ -11,7 +11,7 @@ use backup::settings::BackupSettings;
 use connect::{Secret, Token, TokenSource};
 use member::{Member, MemberExit, MemberOptions};
 use node::{DataLayout, STEPPED_DOWN_EXIT_CODE};
-use sentinel::{AppendStatus, Sentinel, UnfitReason};
+use postgres_failover::{AppendStatus, Sentinel, UnfitReason};
 use std::sync::Arc;
 
 /// Connection timeout for one journal server before the next is tried.

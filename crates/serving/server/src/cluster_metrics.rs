@@ -3,7 +3,7 @@
 
 use member::Member;
 use metrics::{Collector, Exposition};
-use sentinel::Sentinel;
+use postgres_failover::Sentinel;
 use std::fmt;
 use std::sync::Arc;
 

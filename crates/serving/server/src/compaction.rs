@@ -6,7 +6,7 @@ use journal::{CompactStatus, JournalError, SegmentCompactor, ShardId};
 use metrics::{Collector, Exposition};
 use node::problems::{JOURNAL_LOST, SEGMENT_DAMAGED, UNRECOVERABLE};
 use node::{DataLayout, Node, Priority};
-use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};

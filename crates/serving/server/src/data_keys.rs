@@ -4,7 +4,7 @@ use key_probe::ProbeStatus;
 use metrics::{Collector, Exposition};
 use node::Node;
 use node::problems::KEY_PROVIDER_FAILING;
-use service::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail};
 use api::ShardsConfig;
 use node::Node;
 use node::problems::SHARD_HAS_PROBLEM;
-use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -12,7 +12,7 @@ use journal::{AppendError, BlockReader, Journal, JournalError, LocalReader};
 use journal_postgres::{PostgresJournal, PostgresOptions, PostgresReader};
 use ledger::Height;
 use node::{DataLayout, Node, NodeError, RecoverySource};
-use service::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use journal_postgres::{ConnectOptions, Maintainer, MaintenanceReport, PostgresError};
-use service::log_config::{LogConfig, LogFormat};
+use runtime::log_config::{LogConfig, LogFormat};
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -41,11 +41,11 @@ pub fn run(
         format: Some(log_format),
         ..LogConfig::default()
     };
-    service::log::start(&log_config, "maintenance")?;
+    runtime::log::start(&log_config, "maintenance")?;
     // As PID 1 in a container, the process ignores signals unless it handles them. Maintenance is safe to interrupt.
     let runtime = crate::build_runtime()?;
-    service::signals::on_stop_signal(&runtime, || std::process::exit(0))?;
-    let mut tasks = service::tasks::TaskRunner::default();
+    runtime::signals::on_stop_signal(&runtime, || std::process::exit(0))?;
+    let mut tasks = runtime::tasks::TaskRunner::default();
     crate::region_tasks::postgres::spawn(connect, &mut tasks)?;
     if let Some(PostmasterAccess {
         socket,
@@ -54,7 +54,7 @@ pub fn run(
     }) = postmaster
     {
         let _context = runtime.enter();
-        sentinel::watch::serve_postmaster_socket(&socket, data_directory, node_uid)
+        postgres_failover::watch::serve_postmaster_socket(&socket, data_directory, node_uid)
             .with_context(|| format!("cannot listen on {}", socket.display()))?;
     }
     for shard in 1..shard_count {

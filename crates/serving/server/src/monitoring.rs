@@ -12,7 +12,7 @@ use api::{ApiError, Uint64};
 use archive::BaseBackup;
 use backup::archiving::Archiving;
 use backup::drill::{DrillControl, DrillRecord};
-use configuration::{Document, SETTINGS};
+use live_settings::{Document, SETTINGS};
 use member::Member;
 use node::{ClusterView as _, WriterLocation};
 use std::fmt;
@@ -179,7 +179,7 @@ impl Cluster {
             return Ok(Vec::new());
         };
         let etcd = self.etcd()?;
-        let servers = sentinel::watch::list_servers(&etcd, &sentinel.scope, &self.servers).await?;
+        let servers = postgres_failover::watch::list_servers(&etcd, &sentinel.scope, &self.servers).await?;
         let servers = servers.into_iter().map(|server| MapPostgres {
             name: server.name.into(),
             role: if server.is_primary { "primary" } else { "replica" },
@@ -190,7 +190,7 @@ impl Cluster {
     }
 
     async fn settings_history(&self) -> Result<SettingsHistory> {
-        let store = configuration::Store::new(self.etcd()?, &self.config.ledger)?;
+        let store = live_settings::Store::new(self.etcd()?, &self.config.ledger)?;
         let documents = store.history().await?.into_iter().rev();
         let versions = documents.filter_map(|(_, document)| document.ok().map(settings_version));
         Ok(SettingsHistory {

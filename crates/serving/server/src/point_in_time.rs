@@ -11,7 +11,7 @@ use backup::timestamp::format_timestamp;
 use journal::{Block, BlockReader, BlockScan, JournalError};
 use ledger::Height;
 use node::{Node, NodeOptions, RecoverySource};
-use service::signals::{remove_on_stop_signal, stop_signal};
+use runtime::signals::{remove_on_stop_signal, stop_signal};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;

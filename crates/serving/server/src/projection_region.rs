@@ -4,8 +4,8 @@
 
 use connect::http::{HttpRequest, Options, send};
 use connect::{Address, Tls};
-use projection::Metrics;
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
+use sql_projection::Metrics;
 use std::sync::Arc;
 use std::time::Duration;
 

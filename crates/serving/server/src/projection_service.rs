@@ -1,7 +1,6 @@
 //! The process that keeps the SQL projection up to date, and its configuration file.
 
-use crate::config::PostgresConfig;
-use crate::config::parse_host_and_port;
+use crate::config::{PostgresConfig, parse_host_and_port};
 use crate::data_keys;
 use crate::projection_region::{NO_READY_NODE, RegionNodes, RegionWatch};
 use anyhow::{Context, Result, bail, ensure};
@@ -16,15 +15,15 @@ use journal_postgres::PostgresOptions;
 use ledger::Height;
 use metrics::{Collector, Exposition};
 use node::{DataLayout, NodeOptions};
-use projection::{
+use runtime::log_config::LogConfig;
+use runtime::tasks::TaskRunner;
+use runtime::tls_config::{ApiCallers, TlsConfig};
+use serde::Deserialize;
+use serde_json::json;
+use sql_projection::{
     BlockSource, ConnectOptions, Metrics, PostgresSource, ProjectionError, ProjectorOptions, ReaderSource,
     Secret, StepResult,
 };
-use serde::Deserialize;
-use serde_json::json;
-use service::log_config::LogConfig;
-use service::tasks::TaskRunner;
-use service::tls_config::{ApiCallers, TlsConfig};
 use std::cell::Cell;
 use std::io::Write;
 use std::net::SocketAddr;
@@ -382,7 +381,7 @@ impl BlockSource for DirectorySource {
 }
 
 pub fn run(config: &ProjectionConfig, is_json: bool) -> Result<()> {
-    service::log::start(&config.log, "projection")?;
+    runtime::log::start(&config.log, "projection")?;
     let mut tasks = TaskRunner::default();
     let mut collectors = Vec::from_iter(config.follow_key_file(&mut tasks)?);
     collectors.push(tasks.statuses());
@@ -402,7 +401,7 @@ pub fn run(config: &ProjectionConfig, is_json: bool) -> Result<()> {
         .build()?;
     let (stop_sender, stop_receiver) = channel();
     let metrics_address = runtime.block_on(serve_metrics(config, metrics.clone(), collectors))?;
-    service::signals::on_stop_signal(&runtime, move || {
+    runtime::signals::on_stop_signal(&runtime, move || {
         let _ = stop_sender.send(());
     })?;
     if is_json {
@@ -447,7 +446,7 @@ fn update_tables(
     let on_step = |result: &StepResult| is_caught_up.set(result.is_caught_up() && !result.has_expired_rows);
     let target = config.target.options()?;
     let project = || {
-        projection::run(
+        sql_projection::run(
             || config.open_source(),
             &target,
             &config.projector_options(),
@@ -466,12 +465,12 @@ fn update_tables(
             password: Some(password),
             ..target.clone()
         };
-        let from = projection::migrate(&as_owner, config.target.partition_s)?;
-        tracing::info!(from, to = projection::SCHEMA_VERSION, "migrated the schema");
+        let from = sql_projection::migrate(&as_owner, config.target.partition_s)?;
+        tracing::info!(from, to = sql_projection::SCHEMA_VERSION, "migrated the schema");
         Ok(())
     };
     // A server that cannot be reached yet is left to the projection, which retries.
-    if projection::is_migrated(&target).is_ok_and(|it| !it) {
+    if sql_projection::is_migrated(&target).is_ok_and(|it| !it) {
         migrate()?;
     }
     match project() {
@@ -506,7 +505,7 @@ async fn serve_metrics(
     let app = Router::new().route("/metrics", get(handler));
     let tls = config.loaded_tls.server_tls(ApiCallers::Clients).api;
     tokio::spawn(async move {
-        if let Err(error) = api::serve_router(listener, app, tls).await {
+        if let Err(error) = http_server::serve_router(listener, app, tls).await {
             tracing::error!(%error, "the metrics server has failed");
         }
     });

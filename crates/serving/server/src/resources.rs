@@ -4,8 +4,8 @@ use crate::config::Config;
 use api::service::spool::SpoolDirectory;
 use budget::resident::PressureGauge;
 use budget::{Budget, Pool, Shares};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::time::Duration;
 
 /// The open-file limit is raised to this, or to what the configured connections need.

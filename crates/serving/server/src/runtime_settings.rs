@@ -4,10 +4,10 @@
 use crate::config::{ClusterConfig, Config};
 use anyhow::Result;
 use api::{ApiConfig, LiveBounds, RequestBounds, SettingsStatus, SharedSettingsStatus};
-use configuration::{Document, EMERGENCY_PREFIX, FollowOptions, Follower, NodeState, Origin, Settings};
-use controls::ExternalSubject;
+use controls_state::ExternalSubject;
+use live_settings::{Document, EMERGENCY_PREFIX, FollowOptions, Follower, NodeState, Origin, Settings};
 use node::{BackpressureLimits, Node};
-use service::log::LogLevelHandle;
+use runtime::log::LogLevelHandle;
 use std::sync::Arc;
 
 /// The file in the data directory that caches the last valid settings.
@@ -109,7 +109,7 @@ pub fn follow(
         exchange: cluster
             .regions
             .as_ref()
-            .map(|regions| configuration::ExchangeOptions {
+            .map(|regions| live_settings::ExchangeOptions {
                 global_etcd: regions.global_etcd.clone(),
                 may_publish: !cluster.only_reads,
                 is_edge: regions.is_edge(),
@@ -148,7 +148,7 @@ fn approval_text(settings: &Settings) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use configuration::{SETTINGS, SettingKind};
+    use live_settings::{SETTINGS, SettingKind};
     use serde_json::{Value, json};
 
     /// Returns each setting's value in a node's configuration file.

@@ -5,9 +5,9 @@
 
 use crate::config::Config;
 use anyhow::{Context, Result};
-use api::service::shard_writers::WriterRefusal;
 use backup::archiving::TEST_RESTORE_MARKER;
 use node::Node;
+use shard_network::WriterRefusal;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::MetadataExt as _;

@@ -8,17 +8,16 @@ use crate::embedded_shards::EmbeddedServers;
 use crate::lost_blocks::{HeadFileTask, KnownHeads};
 use crate::{cluster, data_keys, first_administrator, journal, monitoring, runtime_settings};
 use anyhow::{Context, Result};
-use api::service::shard_fencing::is_original_running;
 use api::{ApiConfig, Listeners, ShardsConfig};
 use backup::archiving::{Archiving, require_own_archive};
 use backup::data_directory;
 use backup::drill::DrillScheduler;
 use member::Member;
 use node::{ClusterView, DataLayout, Node};
+use runtime::log::LogLevelHandle;
+use runtime::signals::stop_signal;
+use runtime::tasks::TaskRunner;
 use serde::{Deserialize, Serialize};
-use service::log::LogLevelHandle;
-use service::signals::stop_signal;
-use service::tasks::TaskRunner;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -47,7 +46,7 @@ pub struct Server {
     // be dropped on a worker thread.
     runtime: Runtime,
     /// Applies the cluster's live settings until it is dropped.
-    _settings_follower: Option<configuration::Follower>,
+    _settings_follower: Option<live_settings::Follower>,
     tasks: TaskRunner,
     archiving: Option<Archiving>,
     api_config: ApiConfig,
@@ -59,7 +58,7 @@ pub struct Server {
 /// Starts logging and a node, and serves until SIGTERM or SIGINT. `announce` receives the API's address once
 /// it is bound.
 pub fn run(config: &Config, announce: impl FnOnce(SocketAddr, &Node) -> Result<()>) -> Result<()> {
-    let log_level = service::log::start(&config.log, "node")?;
+    let log_level = runtime::log::start(&config.log, "node")?;
     if config.is_exposed_plaintext() {
         let address = config.server.listen;
         tracing::warn!(%address, "TLS is disabled: anyone on this network can read and modify the traffic");
@@ -85,7 +84,7 @@ pub fn run(config: &Config, announce: impl FnOnce(SocketAddr, &Node) -> Result<(
 impl Server {
     /// Opens the journal, replays it, and starts the background tasks.
     pub fn start(config: &Config, log_level: LogLevelHandle) -> Result<Self> {
-        service::signals::survive_hangups()?;
+        runtime::signals::survive_hangups()?;
         if !config.embeds_shards() {
             return Self::start_shard(config, config.remote_shards(), Some(log_level));
         }
@@ -109,18 +108,21 @@ impl Server {
             tasks.spawn(crate::resources::MemoryTask::default())?;
         }
         api_config.shards = Some(shards);
-        api_config.shard_marks_file = Some(config.node.directory.join("shard-marks"));
+        api_config.fencing.marks_file = Some(config.node.directory.join("shard-marks"));
         let key_file = DataLayout::new(&config.node_options()).key_file;
         data_keys::wait_for_provider(&key_file);
         let mut is_clone = false;
-        if config.cluster.is_none() && matches!(api_config.shards, Some(ShardsConfig::Remote { .. })) {
-            api_config.shard_peers_file = Some(config.node.directory.join("shard-peers"));
-            api_config.is_test_restore = crate::shard_copy::is_test_restore(config);
+        if config.cluster.is_none()
+            && let Some(ShardsConfig::Remote { first_shard, .. }) = &api_config.shards
+        {
+            api_config.fencing.peers_file = Some(config.node.directory.join("shard-peers"));
+            api_config.fencing.is_test_restore = crate::shard_copy::is_test_restore(config);
             // Opening the journal creates a missing key file, or reports it.
             if let Ok(keys) = storage::KeyRing::read_file(&storage::FileSystem, &key_file) {
                 let runtime = runtime_with_threads(1)?;
-                runtime.block_on(api::service::shard_health::check_clock(&api_config, &keys))?;
-                is_clone = runtime.block_on(is_original_running(&api_config, &keys, config.shard_number()));
+                let probe = api_config.peer_probe(keys);
+                runtime.block_on(probe.check_clock(first_shard))?;
+                is_clone = runtime.block_on(probe.is_original_running(config.shard_number()));
             }
         }
         crate::region_tasks::deposed::prepare(config, &mut tasks)?;
@@ -146,11 +148,11 @@ impl Server {
             }
         };
         if matches!(api_config.shards, Some(ShardsConfig::Remote { .. })) {
-            api_config.writer_refusal = crate::shard_copy::refusal(config, &node, is_clone)?;
+            api_config.fencing.writer_refusal = crate::shard_copy::refusal(config, &node, is_clone)?;
         }
         crate::archive_marker::record_or_warn(config);
         // A copy must not write to the archive of the original.
-        let backup = backup.filter(|_| api_config.writer_refusal.is_none());
+        let backup = backup.filter(|_| api_config.fencing.writer_refusal.is_none());
         if let Some(backup) = backup.clone().filter(|_| config.shard_number() == 0) {
             api_config.audit_dropbox = Some(crate::offline_audit::ArchiveDropbox::of_node(
                 backup,

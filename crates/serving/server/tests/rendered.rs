@@ -4,7 +4,7 @@
 use harness::certificates;
 
 use certificates::{CertificateSpec, TestCa};
-use sentinel::fence::FenceOptions;
+use postgres_failover::fence::FenceOptions;
 use server::config::Config;
 use server::projection_service::ProjectionConfig;
 use std::path::{Path, PathBuf};

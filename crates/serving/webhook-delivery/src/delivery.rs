@@ -6,13 +6,14 @@
 
 use crate::batch_size::BatchSize;
 use crate::sender::{Sender, was_too_large};
-use ::service::tasks::{AsyncTasks, Schedule};
 use api::error::ApiError;
 use api::events;
 use api::service::state::ApiState;
-use auth::action::LIST_EVENTS;
-use auth::{AuthError, Caller, EventQuery, Webhook, WebhookProgress};
+use gateway::action::LIST_EVENTS;
+use gateway::{AuthError, Caller, EventQuery};
 use node::{ShardId, SystemClock, WriterLocation};
+use records::{Webhook, WebhookProgress};
+use runtime::tasks::{AsyncTasks, Schedule};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::task::{AbortHandle, JoinSet};
@@ -74,7 +75,11 @@ impl Supervisor {
         let is_writer =
             (state.cluster.as_ref()).is_none_or(|it| matches!(it.members.writer(), WriterLocation::Local));
         let webhooks = match is_writer {
-            true => state.gateway.webhooks_for_delivery().map_err(ApiError::from)?,
+            true => state
+                .gateway
+                .webhooks
+                .webhooks_for_delivery()
+                .map_err(ApiError::from)?,
             false => Vec::new(),
         };
         let is_wanted = |id: &u128| webhooks.iter().any(|(it, _)| it == id);
@@ -85,7 +90,7 @@ impl Supervisor {
         state.deliveries.logs().retain(|id, _| is_wanted(id));
         for (id, webhook) in &webhooks {
             if !running.contains_key(id)
-                && let Ok(progress) = state.gateway.webhook_progress(*id, webhook)
+                && let Ok(progress) = state.gateway.webhooks.webhook_progress(*id, webhook)
             {
                 running.insert(
                     *id,
@@ -145,8 +150,8 @@ struct Delivery {
     stored_at: Instant,
 }
 
-fn request_as(owner: &Caller) -> auth::Request<'_> {
-    auth::Request {
+fn request_as(owner: &Caller) -> gateway::Request<'_> {
+    gateway::Request {
         action: &LIST_EVENTS,
         caller: owner,
         deadline: Instant::now() + LEDGER_TIMEOUT,
@@ -172,7 +177,7 @@ impl Delivery {
     async fn run(mut self) {
         let wake = self.state.deliveries.with_log(self.id, |log| log.wake.clone());
         let mut url = String::new();
-        while let Ok(Some(webhook)) = self.state.gateway.webhook_for_delivery(self.id) {
+        while let Ok(Some(webhook)) = self.state.gateway.webhooks.webhook_for_delivery(self.id) {
             if url != webhook.url {
                 url.clone_from(&webhook.url);
                 self.sender = None;
@@ -182,7 +187,7 @@ impl Delivery {
             if webhook.start.generation != self.progress.generation {
                 (self.progress, self.failures) = (webhook.start.clone(), 0);
             }
-            let owner = self.state.gateway.webhook_caller(&webhook);
+            let owner = self.state.gateway.webhooks.webhook_caller(&webhook);
             let page = tokio::select! {
                 biased;
                 () = wake.notified() => continue,
@@ -289,7 +294,7 @@ impl Delivery {
     async fn store_progress(&mut self, owner: &Caller, is_pausing: bool) {
         let has_changed = self.has_unstored_deliveries || self.unstored_moves >= IDLE_MOVES_PER_STORE;
         if has_changed && (is_pausing || self.stored_at.elapsed() >= STORE_INTERVAL) {
-            let request = auth::Request {
+            let request = gateway::Request {
                 deadline: Instant::now() + STORE_INTERVAL,
                 ..request_as(owner)
             };
@@ -297,6 +302,7 @@ impl Delivery {
                 (self
                     .state
                     .gateway
+                    .webhooks
                     .store_webhook_progress(request, self.id, &self.progress))
                 .await;
             self.stored_at = Instant::now();

@@ -6,7 +6,6 @@
 use api::events::Event;
 use api::service::webhooks::{WebhookAttempt, WebhookConfig};
 use api_types::values::Uint64;
-use auth::Webhook;
 use aws_lc_rs::{digest, hmac};
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode, Uri, header};
@@ -15,6 +14,7 @@ use data_encoding::{BASE64, HEXLOWER};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use node::SystemClock;
+use records::Webhook;
 use std::error::Error;
 use std::time::{Duration, Instant};
 

@@ -3,10 +3,10 @@
 use crate::output;
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
+use cli_client::key_file;
 use ledger::TimestampNs;
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
-use remote::key_file;
 use serde_json::json;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -104,7 +104,7 @@ fn connect_for_proof(remote: &RemoteArgs) -> Result<AdminClient> {
 fn enable_authentication(client: &AdminClient, init: &InitArgs, is_json: bool) -> Result<bool> {
     let keys = KeyRing::read_file(&FileSystem, &init.key_file).context("--key-file")?;
     let time_s = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    let proofs = storage::first_administrator_proofs(&keys, &auth::bootstrap_message(&init.name, time_s));
+    let proofs = storage::first_administrator_proofs(&keys, &gateway::bootstrap_message(&init.name, time_s));
     let request = json!({ "name": init.name, "time": time_s.to_string(), "proof": proofs[0] });
     let response = client.post("/v1/access/open", &request)?;
     if !is_json {
@@ -124,9 +124,9 @@ fn recover(client: &AdminClient, options: &RecoverArgs, is_json: bool) -> Result
     let keys = KeyRing::read_file(&FileSystem, &options.key_file).context("--key-file")?;
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let time = TimestampNs(u64::try_from(since_1970.as_nanos())?);
-    let message = auth::recovery_message(&options.name, time, options.revoke_others);
+    let message = gateway::recovery_message(&options.name, time, options.revoke_others);
     let message = if options.disable_approval {
-        auth::without_approval(&message)
+        gateway::without_approval(&message)
     } else {
         message
     };

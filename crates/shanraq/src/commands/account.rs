@@ -10,17 +10,16 @@ use api_types::compliance::overdrafts::{AccountOverdraft, SetOverdraft};
 use api_types::values::MinorUnits;
 use api_types::versions::NameHistory;
 use clap::{Args, Subcommand};
+use cli_client::account_lookup::{AccountArg, account_names};
+use cli_client::admin_client::AdminClient;
+use cli_client::amount::AmountArg;
+use cli_client::books::BooksClient;
+use cli_client::grpc::{GrpcClient, RemoteArgs};
+use cli_client::id;
+use cli_client::ledger_lookup::{LedgerArg, ledger_number};
 use ledger::{Account, AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerId};
-use remote::account_lookup::{AccountArg, account_names};
-use remote::admin_client::AdminClient;
-use remote::amount::AmountArg;
-use remote::books::BooksClient;
-use remote::grpc::{GrpcClient, RemoteArgs};
-use remote::id;
-use remote::ledger_lookup::{LedgerArg, ledger_number};
 use serde_json::json;
-use wire::convert;
-use wire::v1 as proto;
+use wire::{convert, v1 as proto};
 
 /// Create, name, find and freeze accounts, and show their transfers, holds and balances.
 #[derive(Debug, Args)]

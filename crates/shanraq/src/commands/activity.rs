@@ -3,8 +3,8 @@
 use crate::output;
 use anyhow::{Context, Result};
 use clap::Args;
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
 
 /// Show the writer's transfers, refusals and write latency in steps of 5 seconds, oldest first.
 #[derive(Debug, Args)]

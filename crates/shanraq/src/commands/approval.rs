@@ -3,17 +3,18 @@
 use crate::output::{self, format_time, print_line};
 use anyhow::{Context, Result, bail, ensure};
 use api_types::accounts::AccountPage;
+use api_types::approvals::ProposalStatus;
 use api_types::approvals::{
     ApprovalRulesInForce, ApproveProposal, ChangeSubject, NewAmountRule, ProposalList, ProposeChange,
     RejectProposal, StoredProposal,
 };
 use api_types::values::{Decimal, MinorUnits, ShortText};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
-use remote::admin_client::AdminClient;
-use remote::amount::AmountArg;
-use remote::grpc::{Descriptions, RemoteArgs};
-use remote::ledger_lookup::LedgerArg;
-use remote::response::Response;
+use cli_client::admin_client::AdminClient;
+use cli_client::amount::AmountArg;
+use cli_client::grpc::{Descriptions, RemoteArgs};
+use cli_client::ledger_lookup::LedgerArg;
+use cli_client::response::Response;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
 use std::io::IsTerminal;
@@ -279,7 +280,10 @@ fn summary(proposal: &StoredProposal, descriptions: &Descriptions) -> String {
     let created = format_time(proposal.created);
     format!(
         "{}  {}  {created}  {}  {}: {content}",
-        proposal.id, proposal.status, proposal.maker, proposal.kind
+        proposal.id,
+        proposal.status.name(),
+        proposal.maker,
+        proposal.kind
     )
 }
 
@@ -327,7 +331,9 @@ fn print_proposal(
         print_line(&format!("@@ {}", change.item));
         print_difference(&change.before, &change.after);
     }
-    if let Some(cutoff) = proposal.cutoff.filter(|_| proposal.status == "pending")
+    if let Some(cutoff) = proposal
+        .cutoff
+        .filter(|_| proposal.status == ProposalStatus::Pending)
         && let Err(error) = super::period::print_proposed_close(remote, cutoff.0)
     {
         print_line(&format!("the checklist of this close cannot be shown: {error:#}"));
@@ -380,7 +386,10 @@ fn print_proposal(
     for control in &proposal.refused_by {
         print_line(&format!("refused by: {control}"));
     }
-    if proposal.status == "approved" && proposal.kind == "payment_file" && proposal.note.is_none() {
+    if proposal.status == ProposalStatus::Approved
+        && proposal.kind == "payment_file"
+        && proposal.note.is_none()
+    {
         print_line("the maker pays the file by uploading it again before it expires");
     }
     if let Some(part) = &proposal.key_part {

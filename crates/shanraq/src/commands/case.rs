@@ -10,8 +10,8 @@ use api_types::compliance::cases::{
 };
 use api_types::values::Uint64;
 use clap::{Args, Subcommand};
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
 use serde_json::Value;
 use std::path::PathBuf;
 

@@ -5,7 +5,7 @@ use crate::commands::cluster_nodes::{NodeRow, list_nodes};
 use crate::commands::etcd_connection::{EtcdArgs, EtcdConnection};
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
-use configuration::{
+use live_settings::{
     ActiveDocument, Change, Document, Revision, SETTINGS, Setting, Settings, Store, ValidationError, Version,
 };
 use serde_json::{Map, Value, json};
@@ -298,7 +298,7 @@ async fn commit_version(
         author: args.author.clone().unwrap_or_else(whoami),
         timestamp_ms: now_ms()?,
         reason: match args.emergency {
-            true => format!("{}{}", configuration::EMERGENCY_PREFIX, args.reason),
+            true => format!("{}{}", live_settings::EMERGENCY_PREFIX, args.reason),
             false => args.reason.clone(),
         },
     };

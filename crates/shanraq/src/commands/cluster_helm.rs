@@ -120,7 +120,7 @@ impl ReleaseArgs {
             supported: Versions {
                 rules: ledger::RULES_VERSION,
                 journal_schema: journal_postgres::SCHEMA_VERSION.unsigned_abs(),
-                projection_schema: projection::SCHEMA_VERSION.unsigned_abs(),
+                projection_schema: sql_projection::SCHEMA_VERSION.unsigned_abs(),
             },
             rules_version: self.rules_version,
             operations: serde_json::from_str(&self.operations).context("--operations")?,
@@ -139,7 +139,7 @@ impl ReleaseArgs {
 fn hold() -> Result<()> {
     println!("the ConfigMap shanraq-hold keeps the node stopped; delete it and then this pod");
     let runtime = server::build_runtime()?;
-    service::signals::on_stop_signal(&runtime, || std::process::exit(0))?;
+    runtime::signals::on_stop_signal(&runtime, || std::process::exit(0))?;
     loop {
         std::thread::park();
     }

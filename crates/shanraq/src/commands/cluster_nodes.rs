@@ -3,8 +3,8 @@
 use crate::commands::etcd_connection::{EtcdArgs, EtcdConnection};
 use anyhow::Result;
 use clap::Args;
-use configuration::{NodeReport, NodeState, Origin, Revision, Store};
 use election::{LiveMember, Role};
+use live_settings::{NodeReport, NodeState, Origin, Revision, Store};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

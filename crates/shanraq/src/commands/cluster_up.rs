@@ -6,15 +6,15 @@
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum};
+use cli_client::admin_client::AdminClient;
 use connect::Tls;
 use indicatif::{ProgressBar, ProgressStyle};
 use local_cluster::{
     EDGES_MAX, HostMode, Layout, LocalCluster, RegionLayout, SHARDS_MAX, Status, SupervisedHosts, Supervisor,
 };
-use remote::admin_client::AdminClient;
 use rollout::ClusterError;
+use runtime::signals::on_stop_signal;
 use server::build_runtime;
-use service::signals::on_stop_signal;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Seek, Write as _};
 use std::net::SocketAddr;
@@ -471,9 +471,7 @@ fn status_summary(status: &Status) -> String {
         .filter(|h| h.etcd.as_ref().is_some_and(|e| e.has_quorum))
         .count();
     let postgres = hosts.iter().filter_map(|h| h.postgres.as_ref());
-    let postgres_count = postgres
-        .filter(|p| p.streaming || (p.role == "primary" && p.state == "running"))
-        .count();
+    let postgres_count = postgres.filter(|p| p.streaming || p.is_running_primary()).count();
     let first_problem = status.problems.first().map_or("", String::as_str);
     let node_count = hosts.iter().filter(|h| h.node.is_some()).count();
     format!(

@@ -3,9 +3,9 @@
 use crate::output::print_line;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
 use controls_report::{Report, Status};
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
 use serde::Deserialize as _;
 use std::path::PathBuf;
 

@@ -2,8 +2,8 @@
 
 use anyhow::{Context, Result};
 use clap::Args;
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
 use serde_json::json;
 
 /// Confirm that a node's system clock is right, after a long stop or a large step.

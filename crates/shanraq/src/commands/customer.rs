@@ -5,9 +5,9 @@ use anyhow::Result;
 use api_types::compliance::customers::{Customer, CustomerSettings, FrozenCustomerList};
 use api_types::compliance::freezes::ChangeFreeze;
 use clap::{Args, Subcommand};
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
-use remote::id;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
+use cli_client::id;
 use serde_json::json;
 
 const SETTINGS_PATH: &str = "/v1/compliance/customers";

@@ -3,10 +3,10 @@
 use anyhow::Result;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
 use connect::http::{self, HttpRequest};
 use local_cluster::{LocalCluster, SupervisedHosts};
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
 use rollout::doctor::{Check, ClusterDoctor, Finding, NodeDoctor, Outcome, version_warnings};
 use rollout::http::HttpResponse;
 use rollout::{HostManager, Systemd};

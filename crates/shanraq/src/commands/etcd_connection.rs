@@ -6,7 +6,7 @@ use connect::Tls;
 use etcd::Client;
 use local_cluster::LocalCluster;
 use rollout::operator_credentials;
-use service::tls_config::TlsArgs;
+use runtime::tls_config::TlsArgs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +56,7 @@ impl EtcdArgs {
     /// Creates the client without connecting. Must be called inside a Tokio runtime.
     pub fn connect(&self) -> Result<EtcdConnection> {
         let (endpoints, cluster_name) = self.endpoints_and_cluster_name()?;
-        configuration::check_ledger_name(&self.ledger)?;
+        live_settings::check_ledger_name(&self.ledger)?;
         let ledger = match self.shard > 0 && self.ledger == topology::LEDGER {
             true => self.read_topology()?.0.shard(self.shard)?.ledger_name(),
             false => self.ledger.clone(),

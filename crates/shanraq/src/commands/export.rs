@@ -7,14 +7,13 @@ use clap::Args;
 use classification::export::{
     self, HistoryEntry, Options, Order, Page, Progress, Source, SourceError, Summary, TimeUnit,
 };
+use cli_client::grpc::{GrpcClient, RemoteArgs};
 use ledger::{Account, EVENTS_PER_REQUEST_MAX, LedgerDescription};
-use remote::grpc::{GrpcClient, RemoteArgs};
 use serde_json::json;
 use std::num::NonZeroU8;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use wire::convert;
-use wire::v1 as proto;
+use wire::{convert, v1 as proto};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result};
 use clap::Args;
-use sentinel::fence::{FenceOptions, run as run_fence};
+use postgres_failover::fence::{FenceOptions, run as run_fence};
 use std::path::PathBuf;
 
 /// Delay promotion of this host's PostgreSQL until no acknowledged write can be lost (Patroni's `pre_promote`

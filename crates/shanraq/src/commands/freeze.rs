@@ -5,10 +5,10 @@ use anyhow::Result;
 use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
 use api_types::values::{MinorUnits, Uint64};
 use clap::Args;
-use remote::account_lookup::AccountArg;
-use remote::admin_client::AdminClient;
-use remote::amount::AmountArg;
-use remote::grpc::RemoteArgs;
+use cli_client::account_lookup::AccountArg;
+use cli_client::admin_client::AdminClient;
+use cli_client::amount::AmountArg;
+use cli_client::grpc::RemoteArgs;
 use serde_json::Value;
 
 #[derive(Debug, Args)]

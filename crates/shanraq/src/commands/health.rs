@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result};
 use clap::Args;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
 use connect::Address;
 use connect::http::{self, HttpRequest, Options};
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
 use server::config::Config;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};

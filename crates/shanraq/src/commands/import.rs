@@ -9,6 +9,10 @@ pub use summary::Summary;
 use crate::progress::StageProgressBar;
 use anyhow::{Context, Error, Result, anyhow, ensure};
 use clap::{Args, ValueEnum};
+use cli_client::books::BooksClient;
+use cli_client::grpc::RemoteArgs;
+use cli_client::port::GrpcPort;
+use cli_client::status_reports;
 use jiff::Timestamp;
 use ledger::TimestampNs;
 use listing::Listing;
@@ -18,10 +22,6 @@ use payments::{
     StatusReportHeader, StatusReportSpool, import_dated_opening_balances, import_file, open_payments,
     open_payments_from_bytes,
 };
-use remote::books::BooksClient;
-use remote::grpc::RemoteArgs;
-use remote::port::GrpcPort;
-use remote::status_reports;
 use serde_json::Value;
 use std::collections::HashMap;
 use std::io::{IsTerminal, Read};

@@ -6,9 +6,9 @@ use super::monitor_api::{MonitorArgs, Monitors, print_json};
 use crate::output::{items, text as text_of};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand, ValueEnum};
+use cli_client::admin_client::encode_path_segment;
 use incidents::{MaintenanceRequest, OpenRequest, StepKind, StepRequest};
 use jiff::{SignedDuration, Timestamp};
-use remote::admin_client::encode_path_segment;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 

@@ -2,13 +2,12 @@
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use journal_postgres::connect_options;
-use journal_postgres::{ConnectOptions, Maintainer, MaintenanceReport, SCHEMA_VERSION};
+use journal_postgres::{ConnectOptions, Maintainer, MaintenanceReport, SCHEMA_VERSION, connect_options};
+use runtime::log_config::LogFormat;
+use runtime::tls_config::TlsArgs;
 use serde_json::json;
 use server::config::Config;
 use server::maintenance;
-use service::log_config::LogFormat;
-use service::tls_config::TlsArgs;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -5,8 +5,8 @@ use crate::commands::user::print_done;
 use crate::output;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use remote::admin_client::{AdminClient, encode_path_segment};
-use remote::grpc::RemoteArgs;
+use cli_client::admin_client::{AdminClient, encode_path_segment};
+use cli_client::grpc::RemoteArgs;
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

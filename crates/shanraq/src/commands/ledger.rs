@@ -3,10 +3,10 @@
 use crate::output;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::{GrpcClient, RemoteArgs};
+use cli_client::ledger_lookup::{LedgerArg, ledger_number};
 use ledger::DescribeLedgerResult;
-use remote::admin_client::AdminClient;
-use remote::grpc::{GrpcClient, RemoteArgs};
-use remote::ledger_lookup::{LedgerArg, ledger_number};
 use serde_json::json;
 use wire::v1 as proto;
 

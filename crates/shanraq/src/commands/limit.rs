@@ -6,12 +6,12 @@ use api_types::accounts::StoredAccount;
 use api_types::compliance::limits::{LimitFigures, LimitInForce, LimitList, LimitOwner, SetLimit};
 use api_types::values::{Decimal, Id, MinorUnits, ShortText};
 use clap::{ArgGroup, Args, Subcommand};
-use remote::account_lookup::AccountArg;
-use remote::admin_client::AdminClient;
-use remote::amount::AmountArg;
-use remote::grpc::{Descriptions, RemoteArgs};
-use remote::ledger_lookup::{LedgerArg, ledger_number};
-use remote::response::Response;
+use cli_client::account_lookup::AccountArg;
+use cli_client::admin_client::AdminClient;
+use cli_client::amount::AmountArg;
+use cli_client::grpc::{Descriptions, RemoteArgs};
+use cli_client::ledger_lookup::{LedgerArg, ledger_number};
+use cli_client::response::Response;
 
 const PATH: &str = "/v1/limits";
 

@@ -4,10 +4,10 @@ use crate::commands::access::print_or_save_key;
 use crate::terminal;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use cli_client::admin_client::{AdminClient, encode_path_segment};
+use cli_client::grpc::RemoteArgs;
+use cli_client::key_file;
 use connect::{Secret, Token};
-use remote::admin_client::{AdminClient, encode_path_segment};
-use remote::grpc::RemoteArgs;
-use remote::key_file;
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -116,7 +116,7 @@ fn log_in_with_browser(client: &AdminClient, issuer: &str) -> Result<Value> {
         TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("cannot listen for the browser's redirect")?;
     let port = listener.local_addr()?.port();
     let verifier = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
-    let challenge = auth::login::challenge(&verifier);
+    let challenge = gateway::login::challenge(&verifier);
     let link = format!(
         "{}/login/{}?port={port}&challenge={challenge}",
         client.url(),

@@ -3,9 +3,9 @@
 use crate::commands::user::print_done;
 use anyhow::Result;
 use clap::Args;
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
-use remote::key_file;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
+use cli_client::key_file;
 use serde_json::json;
 
 /// Log out: revoke the session that `shanraq login` stored, and remove its file.

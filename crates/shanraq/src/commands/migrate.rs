@@ -20,8 +20,7 @@ use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
-use storage::hex;
-use storage::{DirectoryLock, KeyRing};
+use storage::{DirectoryLock, KeyRing, hex};
 
 /// Move a ledger between a data directory and PostgreSQL, in either direction, verifying every block's hash.
 ///
@@ -311,8 +310,8 @@ fn copy_missing_blocks(source: &SourceLedger, target: &mut RestoreTarget, bar: &
 }
 
 fn enables_privacy(entry: &journal::Entry) -> bool {
-    use controls::privacy::PrivacySetting::Enable;
-    use controls::{Action, Content, Setting};
+    use controls_state::privacy::PrivacySetting::Enable;
+    use controls_state::{Action, Content, Setting};
     let journal::Command::Controls(command) = &entry.command else {
         return false;
     };

@@ -8,12 +8,12 @@ use api_types::payment_files::{
 };
 use api_types::versions::{MappingHistory, MappingVersion};
 use clap::{Args, Subcommand};
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
+use cli_client::payment_files::{PaymentFilesClient, UploadOptions};
+use cli_client::response::Response;
+use cli_client::status_reports;
 use logs::escape_for_terminal;
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
-use remote::payment_files::{PaymentFilesClient, UploadOptions};
-use remote::response::Response;
-use remote::status_reports;
 use serde_json::{Value, json};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -61,7 +61,7 @@ enum PaymentFileCommand {
     /// Print a receipt with the outcome of each payment.
     Show {
         /// The receipt's id.
-        #[arg(value_parser = remote::id::parse)]
+        #[arg(value_parser = cli_client::id::parse)]
         id: u128,
     },
 }

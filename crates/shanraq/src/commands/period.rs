@@ -7,8 +7,8 @@ use api_types::compliance::periods::{
 };
 use api_types::values::AccountName;
 use clap::{Args, Subcommand};
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
 use std::time::Duration;
 
 const PATH: &str = "/v1/periods";
@@ -250,7 +250,7 @@ pub(super) fn opening_date(remote: &RemoteArgs, day: jiff::civil::Date) -> Resul
         is_closed = end.timestamp().as_nanosecond() < newest.cutoff.0.into();
     }
     Ok(payments::OpeningDate {
-        user_data_64: controls::accounting_dates::DATE_MARKER,
+        user_data_64: controls_state::accounting_dates::DATE_MARKER,
         user_data_32: last_second,
         is_closed,
     })

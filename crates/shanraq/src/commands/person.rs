@@ -3,13 +3,13 @@
 use crate::output::{self, format_time, print_line};
 use crate::terminal::confirm;
 use anyhow::{Context, Result, ensure};
-use api_types::privacy::{AccountIds, CancelErasure, ErasePerson, ErasureList, PersonStatus};
+use api_types::privacy::{AccountIds, CancelErasure, ErasePerson, ErasureList, ErasureStatus, PersonStatus};
 use api_types::values::{Id, List};
 use clap::{Args, Subcommand};
-use remote::account_lookup::AccountArg;
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
-use remote::id;
+use cli_client::account_lookup::AccountArg;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
+use cli_client::id;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::path::PathBuf;
@@ -161,7 +161,7 @@ pub fn run(args: &PersonArgs) -> Result<bool> {
         false => describe(&status).iter().for_each(|line| print_line(line)),
     }
     let is_unfinished = matches!(args.action, Action::Erase { now: true, .. })
-        && matches!(status.status.as_str(), "pending" | "readable");
+        && matches!(status.status, ErasureStatus::Pending | ErasureStatus::Readable);
     if is_unfinished {
         eprintln!(
             "shanraq: the erasure is ordered, but its keys are not destroyed yet; see `shanraq privacy status`"
@@ -173,20 +173,20 @@ pub fn run(args: &PersonArgs) -> Result<bool> {
 fn describe(status: &PersonStatus) -> Vec<String> {
     let mut lines = Vec::new();
     for account in &status.accounts {
-        let state = match (account.status.as_str(), account.erasure.as_ref()) {
-            ("pending", erasure) => match erasure.and_then(|it| it.due).map(format_time) {
+        let state = match (account.status, account.erasure.as_ref()) {
+            (ErasureStatus::Pending, erasure) => match erasure.and_then(|it| it.due).map(format_time) {
                 None => "withheld; the key is being destroyed".to_owned(),
                 Some(due) => format!("withheld; the key is due to be destroyed at {due}"),
             },
-            ("readable", Some(_)) => "readable; its erasure is suspended".to_owned(),
-            ("suppressed", _) => {
+            (ErasureStatus::Readable, Some(_)) => "readable; its erasure is suspended".to_owned(),
+            (ErasureStatus::Suppressed, _) => {
                 "text from before privacy was enabled is only suppressed; later text is unreadable".to_owned()
             }
-            ("destroyed", Some(erasure)) => {
+            (ErasureStatus::Destroyed, Some(erasure)) => {
                 let time = erasure.key_destroyed.map(format_time).unwrap_or_default();
                 format!("destroyed at {time}")
             }
-            (other, _) => other.to_owned(),
+            (other, _) => other.to_string(),
         };
         let name = account
             .name

@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use connect::postgres::{self, ConnectOptions, TargetSession};
 use journal_postgres::Login;
 use rollout::ExternalDatabases;
-use service::tls_config::TlsArgs;
+use runtime::tls_config::TlsArgs;
 use std::path::PathBuf;
 use topology::{Secrets, Topology};
 

@@ -8,9 +8,9 @@ use api_types::privacy::{
     EnablePrivacy, PlaceLegalHold, PrivacyStatus, ReleaseLegalHold, RetentionPeriods, SetCardNumberRule,
 };
 use clap::{Args, Subcommand, ValueEnum};
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
-use remote::response::Response;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
+use cli_client::response::Response;
 use serde_json::{Value, json};
 
 const PATH: &str = "/v1/privacy";

@@ -4,10 +4,10 @@ use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use journal_postgres::connect_options;
-use projection::{ConnectOptions, Position, SCHEMA_VERSION};
+use runtime::tls_config::TlsArgs;
 use serde_json::json;
 use server::projection_service::{self, ProjectionConfig};
-use service::tls_config::TlsArgs;
+use sql_projection::{ConnectOptions, Position, SCHEMA_VERSION};
 use std::io::IsTerminal;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
@@ -110,7 +110,7 @@ pub fn run(args: &ProjectionArgs) -> Result<bool> {
 }
 
 fn migrate(server: &ConnectOptions, partition_s: Option<NonZeroU64>) -> Result<()> {
-    match projection::migrate(server, partition_s)? {
+    match sql_projection::migrate(server, partition_s)? {
         SCHEMA_VERSION => println!("the schema is already at version {SCHEMA_VERSION}"),
         old_version => println!("migrated the schema from version {old_version} to {SCHEMA_VERSION}"),
     }
@@ -119,7 +119,7 @@ fn migrate(server: &ConnectOptions, partition_s: Option<NonZeroU64>) -> Result<(
 
 fn rebuild(config: &ProjectionConfig, yes: bool) -> Result<bool> {
     let target = config.target.options()?;
-    let position = projection::position(&target)?;
+    let position = sql_projection::position(&target)?;
     let current_state = format_position(&position);
     if config.journal.postgres.is_some()
         && let Some(setting) = journal_postgres::unsafe_setting(&config.postgres_options_and_keys()?.0)?
@@ -143,7 +143,7 @@ fn rebuild(config: &ProjectionConfig, yes: bool) -> Result<bool> {
     }
     let style = ProgressStyle::with_template("projecting {bar:40} {human_pos}/{human_len} blocks {eta}")?;
     let bar = ProgressBar::new(0).with_style(style);
-    projection::rebuild(
+    sql_projection::rebuild(
         || config.open_source(),
         &target,
         &config.projector_options(),
@@ -153,7 +153,10 @@ fn rebuild(config: &ProjectionConfig, yes: bool) -> Result<bool> {
         },
     )?;
     bar.finish_and_clear();
-    println!("rebuilt: {}", format_position(&projection::position(&target)?));
+    println!(
+        "rebuilt: {}",
+        format_position(&sql_projection::position(&target)?)
+    );
     Ok(true)
 }
 
@@ -166,10 +169,10 @@ fn format_position(position: &Position) -> String {
 
 fn print_status(config: &ProjectionConfig, json: bool) -> Result<()> {
     config.check_region()?;
-    let position = projection::position(&config.target.options()?)?;
+    let position = sql_projection::position(&config.target.options()?)?;
     let mut source = config.open_source()?;
     let mut head = source.refresh()?.max(position.height);
-    if !projection::check_lineage(&mut *source, &position)? {
+    if !sql_projection::check_lineage(&mut *source, &position)? {
         eprintln!("the journal has not confirmed the tables' last block yet, so the lag may be wrong");
     }
     if head == position.height {

@@ -10,10 +10,10 @@ use api_types::compliance::reconciliation::{
 };
 use api_types::values::{Note, Uint64};
 use clap::{Args, Subcommand};
+use cli_client::admin_client::{AdminClient, print_warnings};
+use cli_client::grpc::RemoteArgs;
+use cli_client::response::Response;
 use reconciliation::{ReadLimits, pack_for_upload, read_statements_from};
-use remote::admin_client::{AdminClient, print_warnings};
-use remote::grpc::RemoteArgs;
-use remote::response::Response;
 use serde_json::json;
 use std::fs::File;
 use std::io::Cursor;
@@ -146,7 +146,7 @@ struct ImportArgs {
 
 impl Account {
     fn path(&self, remote: &RemoteArgs) -> Result<String> {
-        let found = remote::account_lookup::find(
+        let found = cli_client::account_lookup::find(
             &mut remote.connect()?,
             &self.account,
             self.currency.as_deref(),

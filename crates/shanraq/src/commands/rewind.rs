@@ -3,7 +3,7 @@
 
 use anyhow::Result;
 use clap::Args;
-use sentinel::rewind::{RewindCancellation, rewind};
+use postgres_failover::rewind::{RewindCancellation, rewind};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -30,7 +30,7 @@ pub fn run(args: &RewindArgs) -> Result<bool> {
     // failed rewind and removes the data directory. After exit code 0, it compares the timeline histories
     // again once it or the server has started.
     let stop_handle = stop.clone();
-    service::signals::on_stop_signal(&runtime, move || stop_handle.request())?;
+    runtime::signals::on_stop_signal(&runtime, move || stop_handle.request())?;
     let mut report = |message: &str| eprintln!("shanraq rewind: {message}");
     Ok(rewind(&args.pg_rewind, &args.arguments, &stop, &mut report)?)
 }

@@ -7,9 +7,9 @@ use api_types::compliance::screening::{
 };
 use api_types::values::{self, ShortText};
 use clap::{ArgGroup, Args, Subcommand};
-use remote::admin_client::{AdminClient, encode_path_segment};
-use remote::grpc::RemoteArgs;
-use remote::response::Response;
+use cli_client::admin_client::{AdminClient, encode_path_segment};
+use cli_client::grpc::RemoteArgs;
+use cli_client::response::Response;
 use screening::{DEFAULT_THRESHOLD, Index, List, ListError, OutputFormat, Source};
 use serde_json::json;
 use std::collections::BTreeSet;

@@ -4,8 +4,8 @@ use crate::commands::user::print_done;
 use crate::output;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use remote::admin_client::{AdminClient, encode_path_segment};
-use remote::grpc::RemoteArgs;
+use cli_client::admin_client::{AdminClient, encode_path_segment};
+use cli_client::grpc::RemoteArgs;
 use serde_json::{Value, json};
 
 /// Manage your own sessions and keys. For other users', see `shanraq access key list`.

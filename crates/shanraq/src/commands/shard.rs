@@ -3,8 +3,8 @@
 use crate::output::{self, items, print_line, text};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
-use remote::admin_client::{AdminClient, encode_path_segment};
-use remote::grpc::RemoteArgs;
+use cli_client::admin_client::{AdminClient, encode_path_segment};
+use cli_client::grpc::RemoteArgs;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -57,7 +57,7 @@ enum Action {
         #[arg(long, default_value_t = 1)]
         count: u32,
         /// Issue them on the shard of this id, such as a transfer's debit account.
-        #[arg(long, value_name = "ID", value_parser = remote::id::parse)]
+        #[arg(long, value_name = "ID", value_parser = cli_client::id::parse)]
         beside: Option<u128>,
     },
 }

@@ -3,13 +3,13 @@
 use crate::progress::StageProgressBar;
 use anyhow::{Context, Result, anyhow};
 use clap::{Args, ValueEnum};
+use cli_client::account_lookup;
+use cli_client::grpc::RemoteArgs;
+use cli_client::port::GrpcPort;
 use durable_file::{Mode, PendingFile};
 use jiff::tz::TimeZone;
 use ledger::TimestampNs;
 use payments::{Mapping, StatementFormat, StatementPeriod, StatementRequest, write_statement_in_zone};
-use remote::account_lookup;
-use remote::grpc::RemoteArgs;
-use remote::port::GrpcPort;
 use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};

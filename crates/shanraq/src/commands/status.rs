@@ -8,9 +8,9 @@ use api_types::compliance::cases::ComplianceCaseList;
 use api_types::ledgers::LedgerList;
 use api_types::problems::{ActiveProblem, ActiveProblems};
 use clap::Args;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
 use connect::http::{self, HttpRequest};
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -4,11 +4,11 @@ use crate::output::print_line;
 use anyhow::{Result, ensure};
 use api_types::time_zone::{BankTimeZone, SetTimeZone};
 use clap::{Args, Subcommand};
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
 use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::TimeZone;
 use payments::Mapping;
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
 use serde_json::Value;
 
 const PATH: &str = "/v1/time-zone";

@@ -7,23 +7,22 @@ use anyhow::{Context, Result, bail};
 use api_types::transfers::Preview;
 use clap::error::ErrorKind;
 use clap::{Args, Subcommand};
+use cli_client::account_lookup::AccountArg;
+use cli_client::amount::AmountArg;
+use cli_client::books::{BooksClient, Refund};
+use cli_client::grpc::{GrpcClient, RemoteArgs};
+use cli_client::id;
+use cli_client::ledger_lookup::{LedgerArg, ledger_of_currency};
+use cli_client::response::Response;
 use ledger::{
     Amount, CancelTransferResult, Code, Control, CreateTransferResult, LedgerId, TimestampNs, Transfer,
     TransferFlags, TransferId,
 };
 use proto::transfer_state::State;
-use remote::account_lookup::AccountArg;
-use remote::amount::AmountArg;
-use remote::books::{BooksClient, Refund};
-use remote::grpc::{GrpcClient, RemoteArgs};
-use remote::id;
-use remote::ledger_lookup::{LedgerArg, ledger_of_currency};
-use remote::response::Response;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
-use wire::convert;
-use wire::v1 as proto;
+use wire::{convert, v1 as proto};
 
 /// Create, preview, list, show, refund, cancel and replay transfers.
 #[derive(Debug, Args)]

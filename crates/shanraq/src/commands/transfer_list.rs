@@ -4,17 +4,17 @@ use super::time_zone;
 use crate::output::{self, print_line};
 use crate::time_arg::{DayBound, TimeArg};
 use anyhow::{Context, Result};
-use api_types::payments::{PAYMENT_STATES, Party, Payment, PaymentPage, QueryPayments};
-use api_types::transfers::StoredTransfer;
+use api_types::payments::{Party, Payment, PaymentPage, PaymentState, QueryPayments};
+use api_types::transfers::{StoredTransfer, TransferKind};
 use api_types::values::{Decimal, MinorUnits, Uint64};
 use clap::Args;
+use cli_client::admin_client::AdminClient;
+use cli_client::amount::AmountArg;
+use cli_client::books::{BooksClient, Currencies};
+use cli_client::grpc::RemoteArgs;
+use cli_client::ledger_lookup::{LedgerArg, ledger_of_currency};
+use cli_client::response::Response;
 use jiff::tz::TimeZone;
-use remote::admin_client::AdminClient;
-use remote::amount::AmountArg;
-use remote::books::{BooksClient, Currencies};
-use remote::grpc::RemoteArgs;
-use remote::ledger_lookup::{LedgerArg, ledger_of_currency};
-use remote::response::Response;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -48,7 +48,7 @@ pub struct ListArgs {
     #[arg(long)]
     reference: Option<String>,
     /// The payment's current state.
-    #[arg(long, value_parser = PAYMENT_STATES)]
+    #[arg(long, value_parser = clap::builder::PossibleValuesParser::new(PaymentState::NAMES))]
     state: Option<String>,
     /// Maximum number of payments.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100_000))]
@@ -105,7 +105,7 @@ pub fn run(remote: &RemoteArgs, args: &ListArgs) -> Result<()> {
             let transfer = Response::<StoredTransfer>::decode(json)?;
             transfers.push(Row {
                 transfer,
-                payment_state: payment.state.clone(),
+                payment_state: payment.state,
             });
         }
     }
@@ -158,13 +158,13 @@ type Cells = [String; COLUMNS.len()];
 
 struct Row {
     transfer: Response<StoredTransfer>,
-    payment_state: String,
+    payment_state: PaymentState,
 }
 
 impl Row {
     fn to_json(&self, currencies: &Currencies) -> Value {
         let mut value = currencies.annotate(&self.transfer.json, self.transfer.ledger);
-        value["payment_state"] = self.payment_state.as_str().into();
+        value["payment_state"] = self.payment_state.name().into();
         value
     }
 
@@ -176,10 +176,10 @@ impl Row {
             "void_pending_transfer" => Some("void"),
             _ => None,
         });
-        match self.transfer.kind.as_str() {
-            "transfer" if self.transfer.facts.refund_of.is_some() => "refund",
-            "transfer" => by_flag.unwrap_or("transfer"),
-            other => other,
+        match self.transfer.kind {
+            TransferKind::Transfer if self.transfer.facts.refund_of.is_some() => "refund",
+            TransferKind::Transfer => by_flag.unwrap_or("transfer"),
+            other => other.name(),
         }
     }
 
@@ -203,7 +203,7 @@ impl Row {
             time,
             amount,
             self.kind().to_owned(),
-            self.payment_state.clone(),
+            self.payment_state.to_string(),
             name(transfer.facts.debtor.as_ref(), transfer.debit_account_id),
             name(transfer.facts.creditor.as_ref(), transfer.credit_account_id),
             transfer.facts.reference.clone().unwrap_or_default(),

@@ -1,11 +1,11 @@
-//! `shanraq transfer replay`: arguments and output. The procedure is in `backup::replay`.
+//! `shanraq transfer replay`: arguments and output. The procedure is in the crate `replay`.
 
 use crate::output;
 use crate::terminal::print_notice;
 use anyhow::Result;
-use backup::replay::{self, ReplayOptions};
 use backup::replay_list::ReplayList;
-use remote::grpc::RemoteArgs;
+use cli_client::grpc::RemoteArgs;
+use replay::ReplayOptions;
 use serde_json::json;
 use std::path::PathBuf;
 

@@ -3,9 +3,9 @@
 use crate::output;
 use anyhow::{Result, ensure};
 use clap::Args;
+use cli_client::grpc::{GrpcClient, RemoteArgs};
+use cli_client::ledger_lookup::{LedgerArg, ledger_number};
 use ledger::{Amount, Balances};
-use remote::grpc::{GrpcClient, RemoteArgs};
-use remote::ledger_lookup::{LedgerArg, ledger_number};
 use serde_json::{Value, json};
 use wire::convert::balances_from_wire;
 use wire::v1 as proto;

@@ -10,17 +10,16 @@ use crate::commands::verify;
 use anyhow::{Context, Result, ensure};
 use backup::data_directory;
 use clap::Args;
+use cli_client::admin_client::AdminClient;
+use cli_client::demo::DemoBank;
+use cli_client::grpc::GrpcClient;
+use cli_client::port::GrpcPort;
 use connect::Tls;
 use payments::{FuturePaymentPolicy, ImportOptions, Mapping, demo, open_payments_from_bytes};
-use remote::admin_client::AdminClient;
-use remote::demo::DemoBank;
-use remote::grpc::GrpcClient;
-use remote::port::GrpcPort;
+use runtime::signals::wait_for_stop;
 use serde_json::{Value, json};
-use server::Server;
-use server::address;
 use server::config::Config;
-use service::signals::wait_for_stop;
+use server::{Server, address};
 use setup_link::SetupLink;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -130,7 +129,7 @@ pub fn run(args: &UpArgs) -> Result<bool> {
         logs::printing::ignore_output_errors();
     }
     let directory = config.node.directory.as_path();
-    let log = service::log::start(&config.log, "node")?;
+    let log = runtime::log::start(&config.log, "node")?;
     let state = DirectoryState::inspect(directory)?;
     let has_demo = state.has_marker || state.import_term.is_some();
     ensure!(
@@ -164,8 +163,8 @@ pub fn run(args: &UpArgs) -> Result<bool> {
     if let Some(count) = args.shards.filter(|count| u32::from(*count) > shard_count) {
         let url = address.to_string();
         let client = || {
-            let client = AdminClient::for_address(remote::grpc::parse_address(&url)?, Tls::Off);
-            Ok(client.with_token(remote::key_file::token_for(&url, &Tls::Off)?))
+            let client = AdminClient::for_address(cli_client::grpc::parse_address(&url)?, Tls::Off);
+            Ok(client.with_token(cli_client::key_file::token_for(&url, &Tls::Off)?))
         };
         super::shard::grow_to(client, count).context("--shards")?;
     }

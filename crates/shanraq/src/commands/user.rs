@@ -5,8 +5,8 @@ use crate::commands::{policy::stored_policies, user_schedule};
 use crate::output;
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
-use remote::admin_client::{AdminClient, encode_path_segment, print_warnings};
-use remote::grpc::RemoteArgs;
+use cli_client::admin_client::{AdminClient, encode_path_segment, print_warnings};
+use cli_client::grpc::RemoteArgs;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

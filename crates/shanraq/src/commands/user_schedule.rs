@@ -2,8 +2,8 @@
 
 use crate::output;
 use anyhow::{Context, Result, ensure};
+use cli_client::admin_client::AdminClient;
 use ledger::EVENTS_PER_REQUEST_MAX;
-use remote::admin_client::AdminClient;
 use serde_json::{Value, json};
 
 /// Lists the user's scheduled transfers, and cancels them if asked to. Returns false if one could not be

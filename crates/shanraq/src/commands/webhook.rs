@@ -4,8 +4,8 @@ use crate::output::{self, items, print_line, text};
 use crate::time_arg::{DayBound, expand_date};
 use anyhow::Result;
 use clap::{ArgGroup, Args, Subcommand};
-use remote::admin_client::AdminClient;
-use remote::grpc::RemoteArgs;
+use cli_client::admin_client::AdminClient;
+use cli_client::grpc::RemoteArgs;
 use serde_json::{Value, json};
 
 const PATH: &str = "/v1/webhooks";

@@ -1,8 +1,8 @@
 //! Ties the table of contracts to the steps and to the manual.
 
 use super::STEPS;
-use controls::contract::{Approval, AuditSubject, ChangeKind, PersonalData, Restore, Shards};
-use controls::{Action, Content};
+use controls_state::contract::{Approval, AuditSubject, ChangeKind, PersonalData, Restore, Shards};
+use controls_state::{Action, Content};
 use journal::{BlockReader as _, Command};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

@@ -2,8 +2,8 @@
 
 use super::model::Bank;
 use crate::support::offline::{system_request, with_shard};
-use controls::Action;
-use controls::privacy::PrivacyAction;
+use controls_state::Action;
+use controls_state::privacy::PrivacyAction;
 use harness::wait::eventually;
 
 #[test]

@@ -7,13 +7,12 @@ mod amounts;
 mod audit_records;
 mod auditing;
 mod backups;
-use harness::certificates;
-use harness::user_agent as browser;
+use harness::{certificates, user_agent as browser};
 mod base_backup_starts;
 mod base_backups;
 mod compaction;
 mod compliance;
-#[path = "../../../cluster/archive/tests/support/damage.rs"]
+#[path = "../../../engine/archive/tests/support/damage.rs"]
 mod damage;
 mod damaged_archives;
 mod data_keys;

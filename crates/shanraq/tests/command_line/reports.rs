@@ -3,8 +3,8 @@
 use harness::environment::add_shards;
 use harness::node::Node;
 use ledger::{
-    Account, AccountId, ActorId, Amount, Code, Command, CommandBody, Events, LedgerId, TimestampNs, Transfer,
-    TransferFlags, TransferId,
+    Account, AccountId, ActorId, Code, Command, CommandBody, LedgerId, TimestampNs, Transfer, TransferFlags,
+    TransferId,
 };
 use ledger_model::{Generator, GeneratorConfig, Model};
 use serde_json::{Value, json};
@@ -73,10 +73,7 @@ impl Bank {
                 ledger: LedgerId(1),
                 ..Account::default()
             }];
-            bank.apply(CommandBody::CreateAccounts(Events {
-                events,
-                metadata: Vec::new(),
-            }));
+            bank.apply(CommandBody::CreateAccounts(fixtures::events(events)));
             bank.accounts.push(id);
         }
         let chart: Vec<_> = (1..)
@@ -101,21 +98,14 @@ impl Bank {
 
     fn transfer(&self, step: u128, debit: usize, credit: usize, amount: u64) -> Transfer {
         Transfer {
-            id: TransferId(self.accounts[debit].0 + 100 * step),
             debit_account_id: self.accounts[debit],
             credit_account_id: self.accounts[credit],
-            amount: Amount(amount.into()),
-            ledger: LedgerId(1),
-            code: Code(1),
-            ..Transfer::default()
+            ..fixtures::transfer(self.accounts[debit].0 + 100 * step, amount.into())
         }
     }
 
     fn book(&mut self, transfer: Transfer, day: Option<&str>) {
-        self.apply(CommandBody::CreateTransfers(Events {
-            events: vec![transfer],
-            metadata: Vec::new(),
-        }));
+        self.apply(CommandBody::CreateTransfers(fixtures::events(vec![transfer])));
         let time = if let Some(day) = day {
             assert_eq!(
                 self.node

@@ -59,7 +59,7 @@ fn enable_tls(fixture: &Fixture) {
         ..CertificateSpec::default()
     };
     for server in fixture.servers.standbys.iter().chain([&fixture.servers.primary]) {
-        server.enable_tls(&ca, &spec);
+        server.enable_tls(|folder| _ = ca.write(folder, &spec));
     }
     fs::create_dir(fixture.path("secrets")).unwrap();
     fs::write(fixture.path("secrets/postgres-ca.pem"), &ca.pem).unwrap();

@@ -187,7 +187,7 @@ fn call_every_operation(limit_mib: u64, items: usize, further_accounts: u128) {
         let name = operation.action.name;
         let client = match name {
             "logOut" => &leaving,
-            _ if operation.action.permission == auth::Permission::Approve => &environment.approvers[0],
+            _ if operation.action.permission == gateway::Permission::Approve => &environment.approvers[0],
             _ => &admin,
         };
         let has_valid_input = inputs.body(name).is_some();

@@ -18,10 +18,10 @@ pub fn with_shard(data: &Path, shard: u32, work: impl FnOnce(&Node)) {
     node.stop();
 }
 
-pub fn system_request(action: controls::Action) -> Request {
+pub fn system_request(action: controls_state::Action) -> Request {
     Request {
         actor: ledger::ActorId(0),
-        body: RequestBody::Controls(Box::new(controls::Command::new(0, action))),
+        body: RequestBody::Controls(Box::new(controls_state::Command::new(0, action))),
         deadline: None,
     }
 }

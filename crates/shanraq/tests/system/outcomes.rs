@@ -4,9 +4,7 @@
 
 use api::ApiConfig;
 use client::Client;
-use ledger::{
-    Account, AccountId, Amount, Code, CreateTransferResult, LedgerId, Transfer, TransferFlags, TransferId,
-};
+use ledger::{CreateTransferResult, Transfer, TransferFlags, TransferId};
 use node::{Node, NodeOptions};
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream as Connection};
@@ -137,12 +135,7 @@ impl Fixture {
         fixture
             .wait_until("HAProxy listens", || Connection::connect(fixture.address).is_ok())
             .await;
-        let accounts = [1, 2].map(|id| Account {
-            id: AccountId(id),
-            ledger: LedgerId(1),
-            code: Code(1),
-            ..Account::default()
-        });
+        let accounts = [1, 2].map(fixtures::account);
         let client = fixture.client().await;
         client.submit_accounts(accounts.to_vec()).await.unwrap();
         fixture
@@ -293,15 +286,7 @@ fn transfer_body(id: u128, note: &str) -> String {
 }
 
 fn transfer(id: u128) -> Transfer {
-    Transfer {
-        id: TransferId(id),
-        debit_account_id: AccountId(1),
-        credit_account_id: AccountId(2),
-        amount: Amount(1),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Transfer::default()
-    }
+    fixtures::transfer(id, 1)
 }
 
 const JSON_HEADER: [&str; 2] = ["--header", "content-type: application/json"];

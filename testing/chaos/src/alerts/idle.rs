@@ -2,7 +2,7 @@
 //! steady heartbeat, and then exactly one notification for a lost host, whose link opens that incident.
 
 use super::run::SUPPRESSION_PERIOD;
-use crate::test_cluster::{remove_cluster, run_command, stop_cluster};
+use crate::test_cluster::remove_cluster;
 use anyhow::{Context, Result, anyhow, ensure};
 use connect::http::{HttpRequest, Options, send};
 use local_cluster::HostMode;
@@ -10,7 +10,6 @@ use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 use topology::{Role, Severity};
@@ -22,7 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 /// # Errors
 /// Fails if the cluster does not start or the webhook receives anything unexpected.
 pub fn run_idle(program: &Path, directory: &Path, minutes: u64) -> Result<()> {
-    remove_cluster(directory, program)?;
+    let commands = tooling::cluster::Cluster::new(program, directory);
+    remove_cluster(&commands)?;
     let (url, mut webhook) = Webhook::listen()?;
     let local = local_cluster::prepare(directory, Some(HostMode::Loopback), program)?;
     let mut topology = local.topology().clone();
@@ -34,16 +34,13 @@ pub fn run_idle(program: &Path, directory: &Path, minutes: u64) -> Result<()> {
     });
     topology.monitor.get_or_insert_default().receivers = receivers.into();
     std::fs::write(directory.join("cluster.toml"), toml::to_string_pretty(&topology)?)?;
-    let run_cluster_command = |arguments: &[&str]| {
-        let mut command = Command::new(program);
-        run_command(command.arg("cluster").args(arguments).arg("--dir").arg(directory))
-    };
+    let run_cluster_command = |arguments: &[&str]| commands.run(&arguments.join(" "));
     let result = run_cluster_command(&["up", "--detach"]).and_then(|_| {
         webhook.log("the cluster is healthy");
         check_idle_period(&mut webhook, minutes)?;
         check_host_loss(&mut webhook, run_cluster_command)
     });
-    stop_cluster(program, directory)?;
+    commands.down()?;
     result
 }
 

@@ -83,6 +83,8 @@ pub fn run(options: &Options) -> Result<()> {
         let mut table = operations::Timetable::of_large_ledger(&bench.admin, &bench.load("reads", 2, &[])?);
         drop(bench);
         table.add_controls();
+        table.add_recovery_and_logins()?;
+        table.add_regions_and_shards()?;
         report["operations_ms"] = json!(table.finish());
     }
     // A failed run still reports the sections that it finished.

@@ -1,5 +1,7 @@
 //! Times the REST API's operations at the client. Each request opens a new connection, and the slowest success counts.
 
+mod rare;
+
 use harness::bank::model::Bank;
 use harness::bank::{HISTORY_CHECKS, LOCAL_STEPS, STATE_CHECKS, STEPS};
 use harness::client::Client;
@@ -50,6 +52,7 @@ impl Timetable {
         let environment = &bank.environment;
         let person = environment.add_person_and_log_in("timekeeper", "teller");
         self.run_script(&person, "listOwnKeys - \nlogOut - ", Vec::new());
+        rare::propose_settings(environment);
         environment.administer("PUT", "/v1/approval-rules", &json!({ "enabled": false }));
         let today = jiff::Timestamp::now();
         let variables = [
@@ -138,10 +141,14 @@ impl Timetable {
                 .filter(|(_, it)| it.method == timing.method && it.matches(&timing.path));
             // A literal segment wins over a parameter.
             if let Some((name, _)) = routes.min_by_key(|(_, it)| it.path.matches('{').count()) {
-                let slowest = self.slowest_ms.entry(name.clone()).or_default();
-                *slowest = slowest.max(timing.duration.as_secs_f64() * 1e3);
+                self.record(name.clone(), timing.duration);
             }
         }
+    }
+
+    fn record(&mut self, operation: String, duration: Duration) {
+        let slowest = self.slowest_ms.entry(operation).or_default();
+        *slowest = slowest.max(duration.as_secs_f64() * 1e3);
     }
 }
 

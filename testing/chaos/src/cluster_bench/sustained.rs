@@ -85,6 +85,7 @@ fn start_stores(options: &Options, folder: &Path) -> Result<(Servers, String)> {
     let tls =
         format!("ssl = on\nssl_cert_file = '{folder}/certificate.pem'\nssl_key_file = '{folder}/key.pem'");
     let books = Servers::start(&harness::postgres::Options {
+        is_lean: false,
         standbys: 0,
         wal_segment_mib: 16,
         settings: BOOKS_SETTINGS

@@ -1,10 +1,8 @@
 //! The crash test: repeatedly kills a real node under load, then checks its ledger against the responses that
 //! its clients received.
 
-mod clients;
 mod run;
 mod verify;
 
-pub(crate) use clients::{SharedState, run_client};
 pub use run::{Options, Report, run};
-pub(crate) use verify::{find_violations, look_up_acknowledged, read_state};
+pub(crate) use verify::{check_whole_ledger, look_up_acknowledged};

@@ -1,10 +1,8 @@
 //! Runs the crash test: a loop of load, kill, restart and lookup, followed by a full consistency check.
 
-use super::clients::{SharedState, run_client, send_and_record};
-use super::verify::{PAGE_SIZE, find_violations, is_acknowledged, look_up_acknowledged, read_state};
-use crate::history::{Call, Violation, permanently_fails_id};
-use crate::load::{IdSpace, Request, RequestGenerator};
-use crate::process::NodeProcess;
+use super::verify::{PAGE_SIZE, check_whole_ledger, is_acknowledged, look_up_acknowledged};
+use crate::history::permanently_fails_id;
+use crate::load::{IdSpace, Recorder, write_without_pause};
 use anyhow::{Context, Result, ensure};
 use client::Client;
 use ledger::CreateAccountResult;
@@ -14,9 +12,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
+use tooling::node::Node;
 
 /// The number of concurrent clients.
-const CLIENTS: u64 = 8;
+const CLIENTS: u16 = 8;
 /// The node is killed after at most this many responses since it started.
 const RESPONSES_MAX: u64 = 4_000;
 /// How long to wait for those responses.
@@ -46,8 +45,6 @@ pub struct Report {
     pub killed_while_starting: u32,
     /// The longest startup time.
     pub slowest_start: Duration,
-    /// Consistency violations, each with the calls for its transfer id.
-    pub violations: Vec<(Violation, Vec<Call>)>,
     /// The output of `shanraq verify --json`.
     pub verify_output: String,
 }
@@ -58,6 +55,7 @@ pub struct Report {
 /// If the node fails to restart, returns an invalid response, or its files fail verification.
 pub async fn run(options: &Options, folder: &Path, progress: impl Fn(&str)) -> Result<Report> {
     let mut test = CrashTest::start(options, folder).await?;
+    test.recorder.mark_up();
     let mut clients = test.start_clients(options.seed).await?;
     for kill in 1..=options.kills {
         test.wait_for_load(&mut clients).await?;
@@ -71,7 +69,7 @@ pub async fn run(options: &Options, folder: &Path, progress: impl Fn(&str)) -> R
             options.kills
         ));
     }
-    test.shared.stop();
+    test.recorder.stop();
     while let Some(client_result) = clients.join_next().await {
         client_result??;
     }
@@ -79,9 +77,9 @@ pub async fn run(options: &Options, folder: &Path, progress: impl Fn(&str)) -> R
 }
 
 struct CrashTest {
-    node: NodeProcess,
+    node: Node,
     client: Client,
-    shared: Arc<SharedState>,
+    recorder: Arc<Recorder>,
     random: StdRng,
     /// The number of calls that have already been looked up.
     looked_up_calls: usize,
@@ -91,7 +89,7 @@ struct CrashTest {
 
 impl CrashTest {
     async fn start(options: &Options, folder: &Path) -> Result<Self> {
-        let mut node = NodeProcess::new(&options.binary, folder)?;
+        let mut node = Node::new(&options.binary, folder);
         node.spawn()?;
         let slowest_start = tokio::task::block_in_place(|| node.wait_until_ready())?;
         let client = connect(&node).await?.with_timeout(Duration::from_secs(60));
@@ -103,7 +101,7 @@ impl CrashTest {
         Ok(Self {
             node,
             client,
-            shared: Arc::default(),
+            recorder: Arc::default(),
             random: StdRng::seed_from_u64(options.seed),
             looked_up_calls: 0,
             killed_while_starting: 0,
@@ -117,15 +115,14 @@ impl CrashTest {
         for pair in 0..CLIENTS / 2 {
             let client = connect(&self.node).await?;
             for number in [2 * pair, 2 * pair + 1] {
-                let (shared, client) = (Arc::clone(&self.shared), client.clone());
-                clients.spawn(async move {
-                    run_client(
-                        &shared,
-                        &client,
-                        RequestGenerator::new(IdSpace::default(), seed, number),
-                    )
-                    .await
-                });
+                let (recorder, client) = (Arc::clone(&self.recorder), client.clone());
+                clients.spawn(write_without_pause(
+                    recorder,
+                    client,
+                    IdSpace::default(),
+                    seed,
+                    number,
+                ));
             }
         }
         Ok(clients)
@@ -133,9 +130,9 @@ impl CrashTest {
 
     /// Waits for a random number of responses, then for a short random delay.
     async fn wait_for_load(&mut self, clients: &mut JoinSet<Result<()>>) -> Result<()> {
-        let target = self.shared.answered_count() + self.random.random_range(1..=RESPONSES_MAX);
+        let target = self.recorder.answered_count() + self.random.random_range(1..=RESPONSES_MAX);
         let deadline = Instant::now() + LOAD_TIMEOUT;
-        while self.shared.answered_count() < target {
+        while self.recorder.answered_count() < target {
             if let Some(client_result) = clients.try_join_next() {
                 client_result??;
             }
@@ -152,7 +149,7 @@ impl CrashTest {
 
     /// Kills the node, sometimes again during startup, and waits until it is serving.
     async fn kill_and_restart(&mut self) -> Result<()> {
-        self.shared.mark_down();
+        self.recorder.mark_down();
         self.node.kill()?;
         while self.random.random_range(0..4u32) == 0 {
             self.node.spawn()?;
@@ -163,13 +160,13 @@ impl CrashTest {
         self.node.spawn()?;
         let startup_duration = tokio::task::block_in_place(|| self.node.wait_until_ready())?;
         self.slowest_start = self.slowest_start.max(startup_duration);
-        self.shared.mark_up();
+        self.recorder.mark_up();
         Ok(())
     }
 
     /// Looks up every transfer acknowledged since the previous call.
     async fn look_up_recent(&mut self) -> Result<usize> {
-        let calls = self.shared.calls_from(self.looked_up_calls);
+        let calls = self.recorder.calls_from(self.looked_up_calls);
         self.looked_up_calls += calls.len();
         look_up_acknowledged(&self.client, &calls).await
     }
@@ -178,26 +175,24 @@ impl CrashTest {
     async fn finish(mut self) -> Result<Report> {
         self.resubmit_ids().await?;
         self.kill_and_restart().await?;
-        let observed = read_state(&self.client).await?;
-        let calls = self.shared.calls_from(0);
-        let violations = find_violations(&calls, &observed);
-        self.node.stop()?;
+        let calls = self.recorder.calls_from(0);
+        let rows = check_whole_ledger(&self.client, &calls).await?;
+        self.node.terminate()?;
         let verify_output = self.node.verify()?;
         self.node.ensure_no_logged_errors()?;
         Ok(Report {
             calls: calls.len() as u64,
-            answered: self.shared.answered_count(),
-            rows: observed.rows.len() as u64,
+            answered: self.recorder.answered_count(),
+            rows,
             killed_while_starting: self.killed_while_starting,
             slowest_start: self.slowest_start,
-            violations,
             verify_output,
         })
     }
 
     /// Checks that the node still recognizes applied and permanently failed ids.
     async fn resubmit_ids(&self) -> Result<()> {
-        let calls = self.shared.calls_from(0);
+        let calls = self.recorder.calls_from(0);
         let unlinked = || calls.iter().filter(|call| call.chain.is_none());
         let failed = unlinked()
             .filter(|call| call.outcome.result().is_some_and(permanently_fails_id))
@@ -207,18 +202,18 @@ impl CrashTest {
             .take(RESUBMITTED_IDS);
         let transfers: Vec<_> = failed.chain(applied).map(|call| call.transfer).collect();
         for transfers in transfers.chunks(PAGE_SIZE) {
-            let request = Request {
-                transfers: transfers.to_vec(),
-                chain: None,
-            };
-            send_and_record(&self.shared, &self.client, &request).await?;
+            if let (_, Some(error)) =
+                crate::load::submit(&self.client, &self.recorder, CLIENTS, &transfers.to_vec().into()).await
+            {
+                return Err(error).context("resubmitting ids");
+            }
         }
         Ok(())
     }
 }
 
 /// Connects with a timeout shorter than some restarts, so that clients see every kind of outcome.
-async fn connect(node: &NodeProcess) -> Result<Client> {
+async fn connect(node: &Node) -> Result<Client> {
     let options = client::Options {
         timeout: Duration::from_millis(500),
         ..client::Options::default()

@@ -5,17 +5,17 @@
 use super::filler::Filler;
 use super::http;
 use super::mount::{FileSystem, Mount};
-use crate::crash::{SharedState, find_violations, look_up_acknowledged, read_state, run_client};
-use crate::history::{Call, CallOutcome, Violation};
-use crate::load::{IdSpace, RequestGenerator};
-use crate::process::NodeProcess;
+use crate::crash::{check_whole_ledger, look_up_acknowledged};
+use crate::history::CallOutcome;
+use crate::load::{IdSpace, Recorder, write_without_pause};
 use anyhow::{Context, Result, ensure};
 use client::Client;
-use ledger::{AccountId, Amount, Code, LedgerId, Transfer, TransferId};
+use ledger::LedgerId;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
+use tooling::node::Node;
 use wire::convert::transfer_to_wire;
 use wire::v1;
 use wire::v1::ledger_client::LedgerClient;
@@ -32,7 +32,7 @@ const SMALL_RESERVE_BYTES: u64 = 4_096;
 /// The space that the filler leaves above the reserve, for the load to use up.
 const ABOVE_RESERVE_BYTES: u64 = 1 << 20;
 /// The number of concurrent clients.
-const CLIENTS: u64 = 8;
+const CLIENTS: u16 = 8;
 /// How long to wait for each expected state.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 /// The number of responses that proves that writes are working.
@@ -62,8 +62,6 @@ pub struct Report {
     pub rejected: u64,
     /// History rows at the end.
     pub rows: u64,
-    /// Consistency violations, each with the calls for its transfer id.
-    pub violations: Vec<(Violation, Vec<Call>)>,
     /// The output of `shanraq verify --json`.
     pub verify_output: String,
 }
@@ -86,18 +84,18 @@ pub async fn run(options: &Options, folder: &Path, progress: impl Fn(&str)) -> R
 
 /// The running test. Field order matters: the node must be dropped before its disk.
 struct FullDiskTest {
-    node: NodeProcess,
+    node: Node,
     clients: JoinSet<Result<()>>,
     client: Client,
-    shared: Arc<SharedState>,
+    recorder: Arc<Recorder>,
     filler: Filler,
     mount: Mount,
 }
 
 impl FullDiskTest {
     async fn start(options: &Options, folder: &Path, mount: Mount) -> Result<Self> {
-        let mut node =
-            NodeProcess::new(&options.binary, folder)?.with_data_directory(&mount.mount_point().join("data"));
+        let mut node = Node::new(&options.binary, folder);
+        node.data_directory = mount.mount_point().join("data");
         node.configure(&configuration(RESERVE_BYTES))?;
         node.spawn()?;
         tokio::task::block_in_place(|| node.wait_until_ready())?;
@@ -106,16 +104,21 @@ impl FullDiskTest {
         let mut test = Self {
             clients: JoinSet::new(),
             client,
-            shared: Arc::default(),
+            recorder: Arc::default(),
             filler: Filler::new(mount.mount_point()),
             node,
             mount,
         };
+        test.recorder.mark_up();
         for number in 0..CLIENTS {
-            let (shared, client) = (Arc::clone(&test.shared), connect(&test.node).await?);
-            let generator = RequestGenerator::new(IdSpace::default(), options.seed, number);
-            test.clients
-                .spawn(async move { run_client(&shared, &client, generator).await });
+            let (recorder, client) = (Arc::clone(&test.recorder), connect(&test.node).await?);
+            test.clients.spawn(write_without_pause(
+                recorder,
+                client,
+                IdSpace::default(),
+                options.seed,
+                number,
+            ));
         }
         Ok(test)
     }
@@ -140,8 +143,8 @@ impl FullDiskTest {
 
     /// Phase two: the disk is completely full, and the node is killed and restarted in that state.
     async fn fill_completely(&mut self, progress: &impl Fn(&str)) -> Result<()> {
-        self.shared.mark_down();
-        self.node.stop()?;
+        self.recorder.mark_down();
+        self.node.terminate()?;
         self.node.configure(&configuration(SMALL_RESERVE_BYTES))?;
         self.restart()?;
         self.wait_for_responses().await?;
@@ -154,7 +157,7 @@ impl FullDiskTest {
         progress(&format!(
             "writes are rejected on the full disk; found all {found} acknowledged transfers"
         ));
-        self.shared.mark_down();
+        self.recorder.mark_down();
         self.node.kill()?;
         self.restart()?;
         self.wait_until_writes_rejected().await?;
@@ -170,7 +173,7 @@ impl FullDiskTest {
     fn restart(&mut self) -> Result<()> {
         self.node.spawn()?;
         tokio::task::block_in_place(|| self.node.wait_until_ready())?;
-        self.shared.mark_up();
+        self.recorder.mark_up();
         Ok(())
     }
 
@@ -185,10 +188,7 @@ impl FullDiskTest {
             "the ledger left only {freed} bytes for the filler; the disk is too small for this test"
         );
         self.wait_for("writes resume", async |test| {
-            Ok(http::send(&test.node.address(), "GET", "/readyz", "")
-                .await?
-                .status
-                == 200)
+            Ok(http::send(&test.node.address, "GET", "/readyz", "").await?.status == 200)
         })
         .await?;
         self.wait_for_responses().await
@@ -197,7 +197,7 @@ impl FullDiskTest {
     /// Checks that REST and gRPC reject a write with a clear error and a retry delay, and that the process
     /// stays healthy.
     async fn check_rejection(&self) -> Result<()> {
-        let address = self.node.address();
+        let address = self.node.address.clone();
         let body = format!(
             r#"{{"transfers":[{{"id":"{PROBE_ID}","debit_account_id":"1","credit_account_id":"2","amount":"1","ledger":1,"code":1}}]}}"#
         );
@@ -214,15 +214,7 @@ impl FullDiskTest {
             health.status == 200,
             "the health check fails on a full disk: {health:?}"
         );
-        let transfer = Transfer {
-            id: TransferId(PROBE_ID),
-            debit_account_id: AccountId(1),
-            credit_account_id: AccountId(2),
-            amount: Amount(1),
-            ledger: LedgerId(1),
-            code: Code(1),
-            ..Transfer::default()
-        };
+        let transfer = fixtures::transfer(PROBE_ID, 1);
         let request = v1::CreateTransfersRequest {
             transfers: vec![transfer_to_wire(&transfer)],
         };
@@ -248,14 +240,14 @@ impl FullDiskTest {
             found => return found,
         };
         // The CI log must show whether a block is waiting for space, or the index for a block.
-        let status = http::send(&self.node.address(), "GET", "/v1/status", "").await;
-        let metrics = http::send(&self.node.address(), "GET", "/metrics", "").await;
+        let status = http::send(&self.node.address, "GET", "/v1/status", "").await;
+        let metrics = http::send(&self.node.address, "GET", "/metrics", "").await;
         let metrics = metrics.map(|metrics| metrics.body).unwrap_or_default();
         Err(error.context(format!("node status: {status:?}\n{metrics}")))
     }
 
     async fn read_and_verify(&self) -> Result<usize> {
-        let found = look_up_acknowledged(&self.client, &self.shared.calls_from(0)).await;
+        let found = look_up_acknowledged(&self.client, &self.recorder.calls_from(0)).await;
         let found = found.context("looking up transfers")?;
         let trial_balance = self.client.trial_balance(LedgerId(1)).await;
         let trial_balance = trial_balance.context("reading the trial balance")?;
@@ -267,9 +259,9 @@ impl FullDiskTest {
     }
 
     async fn wait_for_responses(&mut self) -> Result<()> {
-        let target = self.shared.answered_count() + PROGRESS_RESPONSES;
+        let target = self.recorder.answered_count() + PROGRESS_RESPONSES;
         self.wait_for("writes succeed", async |test| {
-            Ok(test.shared.answered_count() >= target)
+            Ok(test.recorder.answered_count() >= target)
         })
         .await
     }
@@ -291,10 +283,10 @@ impl FullDiskTest {
     }
 
     async fn wait_until_writes_rejected(&mut self) -> Result<()> {
-        let earlier_calls = self.shared.calls_from(0).len();
+        let earlier_calls = self.recorder.calls_from(0).len();
         self.wait_for("writes are rejected", async |test| {
-            let ready = http::send(&test.node.address(), "GET", "/readyz", "").await?;
-            let mut calls = test.shared.calls_from(earlier_calls).into_iter();
+            let ready = http::send(&test.node.address, "GET", "/readyz", "").await?;
+            let mut calls = test.recorder.calls_from(earlier_calls).into_iter();
             Ok(ready.status == 503 && calls.any(|call| call.outcome == CallOutcome::NotDone))
         })
         .await
@@ -322,14 +314,13 @@ impl FullDiskTest {
     }
 
     async fn finish(mut self) -> Result<Report> {
-        self.shared.stop();
+        self.recorder.stop();
         while let Some(client_result) = self.clients.join_next().await {
             client_result??;
         }
-        let observed = read_state(&self.client).await?;
-        let calls = self.shared.calls_from(0);
-        let violations = find_violations(&calls, &observed);
-        self.node.stop()?;
+        let calls = self.recorder.calls_from(0);
+        let rows = check_whole_ledger(&self.client, &calls).await?;
+        self.node.terminate()?;
         let verify_output = self.node.verify_copy()?;
         self.node.ensure_no_logged_errors_except(&FULL_DISK_PROBLEMS)?;
         let rejected = calls
@@ -338,10 +329,9 @@ impl FullDiskTest {
             .count();
         Ok(Report {
             calls: calls.len() as u64,
-            answered: self.shared.answered_count(),
+            answered: self.recorder.answered_count(),
             rejected: rejected as u64,
-            rows: observed.rows.len() as u64,
-            violations,
+            rows,
             verify_output,
         })
     }
@@ -353,7 +343,7 @@ fn configuration(reserve_bytes: u64) -> String {
 }
 
 /// Connects with a short timeout, so that the load keeps retrying instead of waiting.
-async fn connect(node: &NodeProcess) -> Result<Client> {
+async fn connect(node: &Node) -> Result<Client> {
     let options = client::Options {
         timeout: Duration::from_millis(500),
         ..client::Options::default()

@@ -2,8 +2,8 @@
 
 use journal::Draft;
 use ledger::{
-    Account, AccountFlags, AccountId, ActorId, Amount, Code, Command, CommandBody, Events, Ledger,
-    LedgerDescription, LedgerId, NoArchive, Outcome, TimestampNs, Transfer, TransferFlags, TransferId,
+    Account, AccountFlags, AccountId, ActorId, Amount, Code, Command, CommandBody, Ledger, LedgerDescription,
+    LedgerId, NoArchive, Outcome, TimestampNs, Transfer, TransferFlags, TransferId,
 };
 
 /// The default time at which commands are applied.
@@ -30,15 +30,9 @@ fn commands(transfer_count: u32) -> Vec<Command> {
         scale: 2,
     };
     let bodies = vec![
-        CommandBody::CreateAccounts(Events {
-            events: (1..=20).map(account).collect(),
-            metadata: Vec::new(),
-        }),
+        CommandBody::CreateAccounts(fixtures::events((1..=20).map(account).collect())),
         CommandBody::DescribeLedger(description),
-        CommandBody::CreateTransfers(Events {
-            events: (1..=transfer_count).map(transfer).collect(),
-            metadata: Vec::new(),
-        }),
+        CommandBody::CreateTransfers(fixtures::events((1..=transfer_count).map(transfer).collect())),
         CommandBody::ExpirePending { limit: 10 },
     ];
     let with_actor = |body| Command {
@@ -61,13 +55,9 @@ fn is_empty_transfer_batch(body: &CommandBody) -> bool {
 pub fn transfer(number: u32) -> Transfer {
     let n = u128::from(number);
     let plain = Transfer {
-        id: TransferId(n << 64 | n),
         debit_account_id: AccountId(n % 20 + 1),
         credit_account_id: AccountId((n + 7) % 20 + 1),
-        amount: Amount(n * 100),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Transfer::default()
+        ..fixtures::transfer(n << 64 | n, n * 100)
     };
     match number % 9 {
         0 => Transfer {
@@ -121,10 +111,7 @@ pub fn snapshots() -> Vec<Vec<u8>> {
 /// A verifier key, a checkpoint, a proof, an audit record, an excerpt and an exported block.
 pub fn evidence_files() -> Vec<Vec<u8>> {
     let signer = transparency::Signer::new("log", &[1; 32]);
-    let transfers = ledger::Events {
-        events: vec![ledger::Transfer::default(); 70],
-        metadata: Vec::new(),
-    };
+    let transfers = fixtures::events(vec![ledger::Transfer::default(); 70]);
     let (actor, body) = (
         ledger::ActorId(1),
         ledger::CommandBody::CreateTransfers(transfers),

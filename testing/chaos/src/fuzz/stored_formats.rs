@@ -3,8 +3,8 @@
 
 use super::Target;
 use super::seeds::{NOW, sanctions_lists, transfer};
-use controls::compliance::Counters;
-use ledger::{ActorId, Events};
+use controls_state::compliance::Counters;
+use ledger::ActorId;
 use node::replay::{Effect, Origin, Proof, Step};
 use serde_json::json;
 use shards::{Chain, Conditions, Placement, Prefix, ShardId, Shards};
@@ -17,10 +17,10 @@ type Parser = fn(&[u8]) -> bool;
 const FORMATS: [(Seeds, Parser); 14] = [
     (records_snapshots, |bytes| records::Records::decode(bytes).is_ok()),
     (controls_commands, |bytes| {
-        controls::Command::decode(bytes, &[]).is_some()
+        controls_state::Command::decode(bytes, &[]).is_some()
     }),
     (controls_snapshots, |bytes| {
-        controls::Controls::decode(bytes).is_ok()
+        controls_state::Controls::decode(bytes).is_ok()
     }),
     (|| vec![vec![0; 56]], |bytes| Counters::decode(bytes, 100).is_ok()),
     (shard_commands, |bytes| shards::Command::decode(bytes).is_ok()),
@@ -80,12 +80,12 @@ fn records_snapshots() -> Vec<Vec<u8>> {
     vec![records.encode()]
 }
 
-fn observation() -> controls::Command {
-    let action = controls::Action::Observe {
-        subject: controls::ExternalSubject::LiveSettings,
+fn observation() -> controls_state::Command {
+    let action = controls_state::Action::Observe {
+        subject: controls_state::ExternalSubject::LiveSettings,
         value: "log.level = \"debug\"".to_owned(),
     };
-    controls::Command::new(0, action)
+    controls_state::Command::new(0, action)
 }
 
 fn controls_commands() -> Vec<Vec<u8>> {
@@ -94,8 +94,8 @@ fn controls_commands() -> Vec<Vec<u8>> {
 }
 
 fn controls_snapshots() -> Vec<Vec<u8>> {
-    let mut controls = controls::Controls::default();
-    controls.apply(&access::Access::default(), NOW, &observation());
+    let mut controls = controls_state::Controls::default();
+    controls.apply(&access_state::Access::default(), NOW, &observation());
     vec![controls.encode()]
 }
 
@@ -108,10 +108,7 @@ fn shard_commands() -> Vec<Vec<u8>> {
         origin: None,
         actor: ActorId(7),
         is_refund: false,
-        events: Events {
-            events: (1..=9).map(transfer).collect(),
-            metadata: Vec::new(),
-        },
+        events: fixtures::events((1..=9).map(transfer).collect()),
         conditions: Conditions::default(),
     };
     let commands = [
@@ -122,10 +119,7 @@ fn shard_commands() -> Vec<Vec<u8>> {
 }
 
 fn replay_proofs() -> Vec<Vec<u8>> {
-    let chain = Events {
-        events: (1..=3).map(transfer).collect(),
-        metadata: Vec::new(),
-    };
+    let chain = fixtures::events((1..=3).map(transfer).collect());
     let step = Step {
         origin: Origin {
             shard: ShardId::FIRST,

@@ -40,6 +40,45 @@ pub struct ObservedRow {
 /// Returns all violations. The result is empty if the history is consistent.
 #[must_use]
 pub fn check(calls: &[Call], observed: &ObservedState) -> Vec<Violation> {
+    let mut violations = check_stored(calls, observed);
+    check_real_time(calls, &mut violations);
+    violations
+}
+
+/// Like [`check`], for a ledger with several shards. Each shard orders only its own entries, so two rows may share a
+/// timestamp, and the totals after a row need not follow from the merged order.
+#[must_use]
+pub fn check_across_shards(calls: &[Call], observed: &ObservedState) -> Vec<Violation> {
+    let mut violations = check_stored(calls, observed);
+    violations.retain(|violation| match violation {
+        Violation::RowBalancesDiffer(_) | Violation::BalancesChanged(_) => false,
+        Violation::OrderBroken(at) => {
+            observed
+                .rows
+                .iter()
+                .filter(|it| it.transfer.timestamp == *at)
+                .count()
+                < 2
+        }
+        _ => true,
+    });
+    let mut calls_by_shard: HashMap<Option<u128>, Vec<Call>> = HashMap::new();
+    for call in calls {
+        let shard = shard_prefix(call.transfer.id.0);
+        calls_by_shard.entry(shard).or_default().push(*call);
+    }
+    for calls in calls_by_shard.values() {
+        check_real_time(calls, &mut violations);
+    }
+    violations
+}
+
+/// What the ids of one added shard have in common. `None` on shard 0.
+pub(crate) fn shard_prefix(id: u128) -> Option<u128> {
+    wire::Placement::may_have_prefix(id).then_some(id >> 88)
+}
+
+fn check_stored(calls: &[Call], observed: &ObservedState) -> Vec<Violation> {
     let mut calls_by_id: HashMap<TransferId, Vec<&Call>> = HashMap::new();
     for call in calls {
         calls_by_id.entry(call.transfer.id).or_default().push(call);
@@ -51,7 +90,6 @@ pub fn check(calls: &[Call], observed: &ObservedState) -> Vec<Violation> {
         check_id(*id, calls, stored.get(id), &mut violations);
     }
     check_chains(calls, &stored, &mut violations);
-    check_real_time(calls, &mut violations);
     violations
 }
 

@@ -1,7 +1,10 @@
 //! The kinds of consistency violation. Their names appear in reports.
 
-use super::record::Read;
+use super::record::{Call, Read};
 use ledger::{AccountId, CreateTransferResult, TimestampNs, TransferId};
+
+/// The most violations that are described in full.
+const REPORTED_VIOLATIONS_MAX: usize = 8;
 
 /// A violated guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,4 +137,40 @@ impl Violation {
             | Self::CheckpointChanged { .. } => None,
         }
     }
+}
+
+/// Formats violations, each with the calls for its transfer id.
+pub fn describe_violations(violations: &[Violation], calls: &[Call]) -> Vec<String> {
+    let mut descriptions: Vec<String> = Vec::new();
+    for violation in violations.iter().take(REPORTED_VIOLATIONS_MAX) {
+        let mut text = format!("{violation:?}");
+        if let Some(id) = violation.transfer() {
+            for call in calls.iter().filter(|call| call.transfer.id == id) {
+                text += &format!(
+                    "\n      {} to {} ns: {:?}",
+                    call.started.0, call.ended.0, call.outcome
+                );
+            }
+        }
+        descriptions.push(text);
+    }
+    if violations.len() > REPORTED_VIOLATIONS_MAX {
+        descriptions.push(format!(
+            "and {} more violations",
+            violations.len() - REPORTED_VIOLATIONS_MAX
+        ));
+    }
+    descriptions
+}
+
+/// # Errors
+/// There is a violation.
+pub fn ensure_none(violations: &[Violation], calls: &[Call]) -> anyhow::Result<()> {
+    let descriptions = describe_violations(violations, calls);
+    anyhow::ensure!(
+        descriptions.is_empty(),
+        "the ledger contradicts its clients' history:\n{}",
+        descriptions.join("\n")
+    );
+    Ok(())
 }

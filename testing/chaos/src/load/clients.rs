@@ -208,44 +208,81 @@ impl Writer {
 
     /// Sends a request once and records its outcome.
     async fn send_and_record(&mut self, request: &Request) -> Result<Vec<CallOutcome>> {
-        let started = self.recorder.now();
-        let outcomes = match &mut self.transport {
-            Transport::Library(client) => submit_with_library(client, request, &self.recorder).await,
-            Transport::Rest(rest) => submit_with_rest(rest, request).await?,
-        };
-        let ended = self.recorder.now();
-        let attempt = Attempt {
-            request,
-            started,
-            ended,
-            outcomes: &outcomes,
-            may_have_retried: matches!(self.transport, Transport::Library(_)),
-        };
-        self.recorder.attempt(self.client_number, &attempt);
-        Ok(outcomes)
+        let (recorder, number) = (&self.recorder, self.client_number);
+        match &mut self.transport {
+            Transport::Library(client) => Ok(submit(client, recorder, number, request).await.0),
+            Transport::Rest(rest) => {
+                let (outcomes, response) = rest.submit(recorder, number, request).await?;
+                back_off(match response {
+                    Ok(response) => response.retry_after.filter(|_| response.status != 200),
+                    Err(RequestFailure::NotSent) => Some(RETRY_DELAY_MAX),
+                    Err(RequestFailure::ResponseLost) => None,
+                })
+                .await;
+                Ok(outcomes)
+            }
+        }
     }
 }
 
-/// Submits a request through the client library. An error that no fault explains is recorded as unexpected,
-/// and leaves the request's outcome unknown.
-async fn submit_with_library(client: &Client, request: &Request, recorder: &Recorder) -> Vec<CallOutcome> {
-    let count = request.transfers.len();
-    match send(client, request).await {
-        Ok(replies) if replies.len() == count => replies.into_iter().map(CallOutcome::Reply).collect(),
-        Ok(replies) => {
-            recorder.record_unexpected_error(format!(
-                "sent {count} transfers but received {} results",
-                replies.len()
-            ));
-            vec![CallOutcome::Unknown; count]
-        }
-        Err(Error::NotDone(_)) => vec![CallOutcome::NotDone; count],
-        Err(Error::Unknown) => vec![CallOutcome::Unknown; count],
-        Err(error) => {
-            recorder.record_unexpected_error(format!("unexpected error from the client library: {error}"));
-            vec![CallOutcome::Unknown; count]
+/// Sends an id space's requests through the client library, without pauses, until the recorder stops.
+pub(crate) async fn write_without_pause(
+    recorder: Arc<Recorder>,
+    client: Client,
+    id_space: IdSpace,
+    seed: u64,
+    number: u16,
+) -> Result<()> {
+    let mut generator = RequestGenerator::new(id_space, seed, number.into());
+    let mut writer = Writer {
+        recorder,
+        client_number: number,
+        transport: Transport::Library(client),
+    };
+    while !writer.recorder.is_stopped() {
+        let request = generator.next_request();
+        writer.send_with_retries(&mut generator, &request).await?;
+        if let Some(error) = writer.recorder.lock().unexpected_errors.first() {
+            anyhow::bail!("{error}");
         }
     }
+    Ok(())
+}
+
+/// Submits a request once through the client library, and records its outcome. An error that no fault explains is recorded as
+/// unexpected, and leaves the outcome unknown.
+pub(crate) async fn submit(
+    client: &Client,
+    recorder: &Recorder,
+    number: u16,
+    request: &Request,
+) -> (Vec<CallOutcome>, Option<Error>) {
+    let (count, run, started) = (request.transfers.len(), recorder.run(), recorder.now());
+    let response = send(client, request).await;
+    let ended = recorder.now();
+    let unexpected = |text| {
+        recorder.record_unexpected_error(text);
+        vec![CallOutcome::Unknown; count]
+    };
+    let outcomes = match &response {
+        Ok(replies) if replies.len() == count => replies.iter().copied().map(CallOutcome::Reply).collect(),
+        Ok(replies) => unexpected(format!(
+            "sent {count} transfers but received {} results",
+            replies.len()
+        )),
+        Err(Error::NotDone(_)) => vec![CallOutcome::NotDone; count],
+        Err(Error::Unknown) => vec![CallOutcome::Unknown; count],
+        Err(error) => unexpected(format!("unexpected error from the client library: {error}")),
+    };
+    let attempt = Attempt {
+        request,
+        started,
+        ended,
+        outcomes: &outcomes,
+        may_have_retried: run.is_none() || run != recorder.run(),
+    };
+    recorder.attempt(number, &attempt);
+    (outcomes, response.err())
 }
 
 /// Sends a request. A single transfer without metadata goes through `Client::transfer`, to exercise the
@@ -261,25 +298,6 @@ async fn send(client: &Client, request: &Request) -> Result<Vec<TransferReply>, 
             client
                 .submit_transfers_with_metadata(transfers.to_vec(), metadata)
                 .await
-        }
-    }
-}
-
-async fn submit_with_rest(rest: &mut RestClient, request: &Request) -> Result<Vec<CallOutcome>> {
-    let count = request.transfers.len();
-    let body = rest::transfers_body(&request.transfers);
-    let response = rest
-        .send("POST", "/v1/transfers", Consistency::Linearizable, &body)
-        .await;
-    match response {
-        Ok(response) => {
-            back_off(response.retry_after.filter(|_| response.status != 200)).await;
-            rest::parse_outcomes(&response, count)
-        }
-        Err(RequestFailure::ResponseLost) => Ok(vec![CallOutcome::Unknown; count]),
-        Err(RequestFailure::NotSent) => {
-            back_off(Some(RETRY_DELAY_MAX)).await;
-            Ok(vec![CallOutcome::NotDone; count])
         }
     }
 }

@@ -4,13 +4,16 @@ use super::requests::Request;
 use crate::gaps::{RequestKind, ResponseMark};
 use crate::history::{Call, CallOutcome, ClientTime, Consistency, Read};
 use anyhow::Result;
-use ledger::TimestampNs;
+use ledger::{CreateTransferResult, TimestampNs};
 use serde_json::json;
 use std::io::{BufWriter, Write};
 use std::path::Path;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+/// With this environment variable, a recorder invents one acknowledged transfer, which every campaign must report as lost.
+const PLANT_VARIABLE: &str = "SHANRAQ_PLANT_LOST_WRITE";
 
 /// Records the history of one round.
 pub struct Recorder {
@@ -18,6 +21,10 @@ pub struct Recorder {
     /// The wall-clock time at the start of the round.
     wall_clock_start: TimestampNs,
     stopped: AtomicBool,
+    /// Odd while the server may be down, which is always unless a test reports its restarts.
+    generation: AtomicU64,
+    answered_count: AtomicU64,
+    plants_lost_write: AtomicBool,
     history: Mutex<History>,
 }
 
@@ -42,6 +49,9 @@ impl Default for Recorder {
             started_at: Instant::now(),
             wall_clock_start: wall_clock(),
             stopped: AtomicBool::new(false),
+            generation: AtomicU64::new(1),
+            answered_count: AtomicU64::new(0),
+            plants_lost_write: AtomicBool::new(std::env::var_os(PLANT_VARIABLE).is_some()),
             history: Mutex::default(),
         }
     }
@@ -80,19 +90,55 @@ impl Recorder {
             may_have_retried: attempt.may_have_retried,
             chain: attempt.request.chain,
         });
-        let answered = attempt
-            .outcomes
-            .iter()
-            .any(|outcome| matches!(outcome, CallOutcome::Reply(_)));
-        let mut history = self.history.lock().expect("the lock is not poisoned");
+        let answered = attempt.outcomes.iter().filter_map(CallOutcome::result).count();
+        let mut history = self.lock();
         history.calls.extend(calls);
-        if answered {
+        if let Some(mut call) = history.calls.last().copied()
+            && call.outcome.result() == Some(CreateTransferResult::Created)
+            && self.plants_lost_write.swap(false, Ordering::SeqCst)
+        {
+            (call.transfer.id.0, call.chain) = (call.transfer.id.0 ^ 1 << 31, None);
+            history.calls.push(call);
+        }
+        self.answered_count.fetch_add(answered as u64, Ordering::SeqCst);
+        if answered > 0 {
             history.marks.push(ResponseMark {
                 kind: RequestKind::Write,
                 client,
                 received_at: attempt.ended,
             });
         }
+    }
+
+    /// The history so far. The clients wait while it is held.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, History> {
+        self.history.lock().expect("the lock is not poisoned")
+    }
+
+    /// The calls from index `first` onwards.
+    pub(crate) fn calls_from(&self, first: usize) -> Vec<Call> {
+        self.lock().calls[first..].to_vec()
+    }
+
+    /// The number of transfers that have received a response.
+    pub(crate) fn answered_count(&self) -> u64 {
+        self.answered_count.load(Ordering::SeqCst)
+    }
+
+    /// From now on, calls may be interrupted.
+    pub(crate) fn mark_down(&self) {
+        self.generation.fetch_or(1, Ordering::SeqCst);
+    }
+
+    /// Until [`Self::mark_down`], the client library has no reason to retry, which makes the checker stricter.
+    pub(crate) fn mark_up(&self) {
+        self.mark_down();
+        self.generation.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Identifies the server's current run. `None` while it may be down.
+    pub(super) fn run(&self) -> Option<u64> {
+        Some(self.generation.load(Ordering::SeqCst)).filter(|it| it.is_multiple_of(2))
     }
 
     /// Records a successful read.
@@ -102,7 +148,7 @@ impl Recorder {
             Consistency::Bounded(_) => RequestKind::Bounded,
             Consistency::Any => RequestKind::Any,
         };
-        let mut history = self.history.lock().expect("the lock is not poisoned");
+        let mut history = self.lock();
         history.reads.push(read);
         history.marks.push(ResponseMark {
             kind,
@@ -113,25 +159,17 @@ impl Recorder {
 
     /// Records a request that its client abandoned.
     pub fn record_abandoned(&self, request: &Request) {
-        self.history
-            .lock()
-            .expect("the lock is not poisoned")
-            .abandoned
-            .push(request.clone());
+        self.lock().abandoned.push(request.clone());
     }
 
     /// Records a response that no fault explains.
     pub fn record_unexpected_error(&self, text: String) {
-        self.history
-            .lock()
-            .expect("the lock is not poisoned")
-            .unexpected_errors
-            .push(text);
+        self.lock().unexpected_errors.push(text);
     }
 
     /// The time of the last response to a write.
     pub fn last_write_at(&self) -> Option<ClientTime> {
-        let history = self.history.lock().expect("the lock is not poisoned");
+        let history = self.lock();
         let last_write = history
             .marks
             .iter()
@@ -142,12 +180,12 @@ impl Recorder {
 
     /// A copy of the history so far.
     pub fn history(&self) -> History {
-        self.history.lock().expect("the lock is not poisoned").clone()
+        self.lock().clone()
     }
 
     /// Removes and returns the abandoned requests.
     pub fn take_abandoned(&self) -> Vec<Request> {
-        std::mem::take(&mut self.history.lock().expect("the lock is not poisoned").abandoned)
+        std::mem::take(&mut self.lock().abandoned)
     }
 }
 

@@ -74,6 +74,16 @@ pub struct Request {
     pub chain: Option<u64>,
 }
 
+impl From<Vec<Transfer>> for Request {
+    /// Transfers that are not linked.
+    fn from(transfers: Vec<Transfer>) -> Self {
+        Self {
+            transfers,
+            chain: None,
+        }
+    }
+}
+
 impl RequestGenerator {
     /// Creates the generator for a client, numbered from 0.
     #[must_use]

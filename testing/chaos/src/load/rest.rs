@@ -2,6 +2,7 @@
 //!
 //! It never retries or hides a failure: a broken connection is reported as an unknown outcome.
 
+use super::{Attempt, Recorder, Request};
 use crate::history::{CallOutcome, Consistency, metadata_of};
 use anyhow::{Context, Result, bail, ensure};
 use ledger::{AccountId, Amount, Balances, CreateTransferResult, TimestampNs, Transfer, TransferReply};
@@ -122,6 +123,41 @@ impl RestClient {
             self.switch_address();
         }
         response
+    }
+
+    /// Submits transfers once, and records their outcomes.
+    ///
+    /// # Errors
+    /// If no fault explains the response.
+    pub(crate) async fn submit(
+        &mut self,
+        recorder: &Recorder,
+        client: u16,
+        request: &Request,
+    ) -> Result<(Vec<CallOutcome>, Result<RestResponse, RequestFailure>)> {
+        let (count, body, started) = (
+            request.transfers.len(),
+            transfers_body(&request.transfers),
+            recorder.now(),
+        );
+        let response = self
+            .send("POST", "/v1/transfers", Consistency::Linearizable, &body)
+            .await;
+        let ended = recorder.now();
+        let outcomes = match &response {
+            Ok(response) => parse_outcomes(response, count)?,
+            Err(RequestFailure::ResponseLost) => vec![CallOutcome::Unknown; count],
+            Err(RequestFailure::NotSent) => vec![CallOutcome::NotDone; count],
+        };
+        let attempt = Attempt {
+            request,
+            started,
+            ended,
+            outcomes: &outcomes,
+            may_have_retried: false,
+        };
+        recorder.attempt(client, &attempt);
+        Ok((outcomes, response))
     }
 
     /// Closes the connection and switches to the next address.
@@ -249,7 +285,7 @@ pub fn transfers_body(transfers: &[Transfer]) -> String {
     json!({ "transfers": transfers }).to_string()
 }
 
-fn transfer_json(transfer: &Transfer) -> Value {
+pub(crate) fn transfer_json(transfer: &Transfer) -> Value {
     let mut fields = Map::new();
     let u128_fields: [(&str, u128); 6] = [
         ("id", transfer.id.0),
@@ -287,7 +323,7 @@ fn transfer_json(transfer: &Transfer) -> Value {
 ///
 /// # Errors
 /// If no fault explains the response.
-pub fn parse_outcomes(response: &RestResponse, count: usize) -> Result<Vec<CallOutcome>> {
+fn parse_outcomes(response: &RestResponse, count: usize) -> Result<Vec<CallOutcome>> {
     match response.status {
         200 => {
             let results = response.body["results"].as_array().context("no results")?;

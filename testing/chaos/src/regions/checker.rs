@@ -99,6 +99,7 @@ mod tests {
                 acks: vec![ack],
                 reads: vec![read],
                 accounts: vec![1],
+                calls: Vec::new(),
             };
             let result = check(
                 &history,

@@ -80,7 +80,7 @@ impl Fault {
 
     /// Injects the fault, or the first part of a forced failover.
     pub(super) fn inject(self, cluster: &RegionCluster, home: &str, partner: &str) -> Result<()> {
-        let topology = cluster.local.topology();
+        let topology = cluster.local().topology();
         let others = topology
             .regions
             .iter()
@@ -128,7 +128,7 @@ impl Fault {
 
 /// Takes the steps of `cluster install --replace`. The partner's member is then killed, so that the quorum needs the new one.
 fn replace_witness(cluster: &RegionCluster, partner: &str) -> Result<()> {
-    let topology = cluster.local.topology();
+    let topology = cluster.local().topology();
     let member_in = |region: &str| {
         let mut members = topology.hosts_with(topology::Role::GlobalEtcd);
         members
@@ -141,7 +141,7 @@ fn replace_witness(cluster: &RegionCluster, partner: &str) -> Result<()> {
     // etcd refuses changes of membership for some seconds after an election.
     let started = std::time::Instant::now();
     let start = || cluster.run("cluster start witness").map(drop);
-    while let Err(error) = rollout::rejoin(topology, &cluster.local.secrets_dir(), witness, start) {
+    while let Err(error) = rollout::rejoin(topology, &cluster.local().secrets_dir(), witness, start) {
         if started.elapsed().as_secs() > 60 {
             return Err(error);
         }
@@ -156,6 +156,6 @@ fn replace_witness(cluster: &RegionCluster, partner: &str) -> Result<()> {
 /// Ends every fault.
 pub(super) fn heal(cluster: &RegionCluster) -> Result<()> {
     cluster.run("cluster heal")?;
-    let mut regions = cluster.local.topology().regions.iter();
+    let mut regions = cluster.local().topology().regions.iter();
     regions.try_for_each(|region| cluster.run(&format!("cluster start {}", region.name)).map(drop))
 }

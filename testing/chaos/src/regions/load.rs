@@ -4,13 +4,13 @@
 //! total is therefore the number of its transfers.
 
 use super::api::RegionApi;
-use crate::history::Consistency;
-use crate::load::RestClient;
+use crate::history::{Call, Consistency};
+use crate::load::{Recorder, RestClient};
 use crate::polling::eventually;
 pub(super) use crate::polling::{now, number};
 use anyhow::{Result, ensure};
+use ledger::{AccountId, Amount, Code, LedgerId, Transfer, TransferId};
 use serde_json::{Value, json};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -66,6 +66,8 @@ pub(super) struct Read {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
+    /// Every attempt of the writers. It is filled when they stop.
+    pub(super) calls: Vec<Call>,
     pub(super) acks: Vec<Ack>,
     pub(super) reads: Vec<Read>,
     /// Each writer's debit account. Its transfers have the ids that follow.
@@ -80,7 +82,7 @@ pub(super) struct Load {
 #[derive(Default)]
 struct Shared {
     history: Mutex<History>,
-    is_stopped: AtomicBool,
+    recorder: Recorder,
     /// Responses name no durability until the cluster has regions.
     starts_without_regions: bool,
 }
@@ -105,15 +107,16 @@ pub(super) async fn set_durability(
 }
 
 /// A transfer of 1.
-pub(super) fn transfer(id: u128, payer: u128, payee: u128, kind: Kind) -> Value {
-    json!({
-        "id": id.to_string(),
-        "debit_account_id": payer.to_string(),
-        "credit_account_id": payee.to_string(),
-        "amount": "1",
-        "ledger": kind.ledger(),
-        "code": 1,
-    })
+pub(super) fn transfer(id: u128, payer: u128, payee: u128, kind: Kind) -> Transfer {
+    Transfer {
+        id: TransferId(id),
+        debit_account_id: AccountId(payer),
+        credit_account_id: AccountId(payee),
+        amount: Amount(1),
+        ledger: LedgerId(kind.ledger()),
+        code: Code(1),
+        ..Transfer::default()
+    }
 }
 
 /// The account that a writer pays. With shards, it is on the other one.
@@ -195,7 +198,7 @@ impl Load {
 
     /// Stops the clients once each writer's last transfer is acknowledged.
     pub(super) async fn stop(mut self) -> Result<History> {
-        self.shared.is_stopped.store(true, Ordering::Relaxed);
+        self.shared.recorder.stop();
         eventually("the clients to finish", async || {
             while let Some(result) = self.tasks.try_join_next() {
                 if let Err(error) = result? {
@@ -206,7 +209,11 @@ impl Load {
             Ok(Ok(()))
         })
         .await??;
-        Ok(self.history().clone())
+        let calls = self.shared.recorder.calls_from(0);
+        Ok(History {
+            calls,
+            ..self.history().clone()
+        })
     }
 }
 
@@ -225,15 +232,9 @@ async fn write(
 ) -> Result<()> {
     let mut id = account + 1;
     loop {
-        let transfer = transfer(id, account, payee, kind);
-        let (sent, body) = (now(), json!({ "transfers": [transfer] }).to_string());
-        let response = client
-            .send("POST", "/v1/transfers", Consistency::Linearizable, &body)
-            .await;
-        let Some(response) = response
-            .ok()
-            .filter(|it| !matches!(it.status, 429 | 500 | 502..=504))
-        else {
+        let (sent, request) = (now(), vec![transfer(id, account, payee, kind)].into());
+        let (_, response) = client.submit(&shared.recorder, 0, &request).await?;
+        let Some(response) = response.ok().filter(|it| it.status == 200) else {
             tokio::time::sleep(BACKOFF).await;
             continue;
         };
@@ -256,7 +257,7 @@ async fn write(
             booked: time(&result["timestamp"])?,
             received: now(),
         });
-        if shared.is_stopped.load(Ordering::Relaxed) {
+        if shared.recorder.is_stopped() {
             return Ok(());
         }
         id += 1;
@@ -268,7 +269,7 @@ async fn read(shared: Arc<Shared>, mut client: RestClient, account: u128) -> Res
     let levels = [Consistency::Linearizable, BOUNDED, Consistency::Any]
         .into_iter()
         .cycle();
-    for consistency in levels.take_while(|_| !shared.is_stopped.load(Ordering::Relaxed)) {
+    for consistency in levels.take_while(|_| !shared.recorder.is_stopped()) {
         let sent = now();
         if let Ok(response) = client
             .send("GET", &format!("/v1/accounts/{account}"), consistency, "")

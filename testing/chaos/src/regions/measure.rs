@@ -105,8 +105,8 @@ impl Bench {
 
 /// A client of the writer itself, because only that node reports the lag.
 fn writer_client(cluster: &RegionCluster) -> Result<RestClient> {
-    let topology = cluster.local.topology();
-    let writer = local_cluster::observe(&cluster.local)?
+    let topology = cluster.local().topology();
+    let writer = local_cluster::observe(cluster.local())?
         .writer
         .context("there is no writer")?;
     let address = topology::host_port(topology.host(&writer)?, topology.ports.node);
@@ -136,7 +136,7 @@ pub(super) async fn run(cluster: &RegionCluster) -> Result<Vec<String>> {
     }
     load::set_durability(cluster, &home, Kind::Region, "region").await?;
     let [local_s, region_s] = bench.median_latencies().await?;
-    let round_trips = (region_s - local_s) * 1e3 / f64::from(cluster.local.topology().link().round_trip_ms);
+    let round_trips = (region_s - local_s) * 1e3 / f64::from(cluster.local().topology().link().round_trip_ms);
 
     let mut rates = [0.0; 2];
     for turn in 0..2 * TURNS {

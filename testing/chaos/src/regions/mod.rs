@@ -82,7 +82,7 @@ pub fn run(options: &Options) -> Result<()> {
         false => runtime.block_on(run_rounds(&cluster, options)),
     };
     if !options.keep {
-        cluster.down(result.is_ok())?;
+        cluster.hosts.finish(result.is_ok())?;
     }
     let missed = result.with_context(|| format!("the logs are in {}", options.dir.display()))?;
     ensure!(

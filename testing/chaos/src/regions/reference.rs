@@ -199,14 +199,13 @@ async fn check_history(api: &RegionApi, history: &History) -> Result<()> {
     let prefix = api.shard_prefix(HOME).await?;
     for ack in history.acks.iter().filter(|ack| lost.contains(&ack.id)) {
         let transfer = load::transfer(ack.id, ack.account, load::payee_of(ack.account, prefix), ack.kind);
-        let body = json!({ "transfers": [transfer] });
+        let body = json!({ "transfers": [crate::load::transfer_json(&transfer)] });
         eventually("a resent transfer", async || {
             api.request(HOME, "POST", "/v1/transfers", &body).await
         })
         .await?;
     }
-    round::check_totals(api, HOME, history).await?;
-    round::check_conservation(api, HOME, history).await?;
+    round::check_history(api, HOME, history, &lost).await?;
     eprintln!(
         "{} transfers are booked once, {} of them after their loss; the longest pause was {:.1?}",
         history.acks.len(),

@@ -5,8 +5,10 @@ use super::cluster::{RegionCluster, eventually};
 use super::fault::{self, Fault};
 use super::load::{self, History, Kind, Load, now};
 use super::{checker, runbook};
-use crate::history::Consistency;
+use crate::history::{CallOutcome, Consistency, check, check_across_shards, ensure_none};
+use crate::state_reader::{StateReader, connect, transfers_of};
 use anyhow::{Result, ensure};
+use ledger::AccountId;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -168,8 +170,7 @@ pub(super) async fn run(cluster: &RegionCluster, fault: Fault, has_local_failove
             repeat_runbook(cluster, "Book the lost writes", &values).await?;
         }
     }
-    check_totals(cluster, survivor, &history).await?;
-    check_conservation(cluster, survivor, &history).await?;
+    check_history(cluster, survivor, &history, &lost).await?;
     let (last_home, _) = cluster.wait_until_paired().await?;
     let recovery = now() - healed_at;
     ensure!(last_home == *survivor, "the home is {last_home}");
@@ -261,7 +262,7 @@ async fn await_automatic_rejoin(cluster: &RegionCluster, home: &str, generation:
         gap["closed_because"].is_null() && load::number(&gap["salvaged_transfers"])? > 0,
         "the gap should be open and hold transfers: {gap}"
     );
-    let archive = cluster.local.directory().join(super::cluster::ARCHIVE);
+    let archive = cluster.local().directory().join(crate::test_cluster::ARCHIVE);
     let options = format!(
         "--from file://{} --key-file secrets/ledger-keys",
         archive.display()
@@ -277,7 +278,7 @@ async fn await_automatic_rejoin(cluster: &RegionCluster, home: &str, generation:
 fn rejoin(cluster: &RegionCluster, values: &[(&str, &str)], file: &str) -> Result<()> {
     cluster.follow_runbook("Rejoin the lost region", values)?;
     ensure!(
-        cluster.local.directory().join(file).exists(),
+        cluster.local().directory().join(file).exists(),
         "{file} was not written"
     );
     Ok(())
@@ -436,19 +437,46 @@ pub(super) async fn check_conservation(cluster: &RegionApi, home: &str, history:
     Ok(())
 }
 
-/// Checks that every acknowledged transfer is booked exactly once.
-pub(super) async fn check_totals(cluster: &RegionApi, home: &str, history: &History) -> Result<()> {
-    for account in &history.accounts {
-        let path = format!("/v1/accounts/{account}");
-        let found = eventually("an account", async || {
-            cluster.request(home, "GET", &path, &Value::Null).await
-        })
-        .await?;
-        let expected = history.acks.iter().filter(|ack| ack.account == *account).count() as u128;
-        ensure!(
-            load::number(&found["debits_posted"])? == expected,
-            "{expected} were acknowledged, but {found}"
-        );
+/// Runs the history checker, once the `lost` transfers have been booked again. They must be there, but have a new timestamp.
+pub(super) async fn check_history(
+    cluster: &RegionApi,
+    home: &str,
+    history: &History,
+    lost: &BTreeSet<u128>,
+) -> Result<()> {
+    check_conservation(cluster, home, history).await?;
+    let prefix = cluster.shard_prefix(home).await?;
+    let payers = history.accounts.iter().copied();
+    let accounts: Vec<_> = payers
+        .clone()
+        .flat_map(|it| [it, load::payee_of(it, prefix)])
+        .map(AccountId)
+        .collect();
+    let observed = eventually("the ledger's state", async || {
+        let key = cluster.key.clone().map(client::Secret::new);
+        let client = connect(&cluster.address_of(home), cluster.ca_file.as_deref(), key).await?;
+        StateReader(client)
+            .read(
+                payers.clone().map(AccountId).map(transfers_of).collect(),
+                &accounts,
+            )
+            .await
+    })
+    .await?;
+    let mut calls = history.calls.clone();
+    for call in calls.iter_mut().filter(|it| lost.contains(&it.transfer.id.0)) {
+        call.outcome = CallOutcome::Unknown;
     }
+    let check = if cluster.has_added_shard {
+        check_across_shards
+    } else {
+        check
+    };
+    ensure_none(&check(&calls, &observed), &calls)?;
+    let (booked, acknowledged) = (observed.rows.len(), history.acks.len());
+    ensure!(
+        booked == acknowledged,
+        "{acknowledged} transfers were acknowledged, but the ledger has {booked}"
+    );
     Ok(())
 }

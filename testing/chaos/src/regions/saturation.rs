@@ -30,7 +30,8 @@ fn account_of(kind: Kind) -> u128 {
 
 fn transfers(kind: Kind, first_id: u128, count: u128) -> String {
     let transfer = |id| {
-        let mut transfer = load::transfer(id, account_of(kind), account_of(kind) + 1, kind);
+        let mut transfer =
+            crate::load::transfer_json(&load::transfer(id, account_of(kind), account_of(kind) + 1, kind));
         transfer["metadata"] = json!({ "note": "x".repeat(TEXT_BYTES) });
         transfer
     };

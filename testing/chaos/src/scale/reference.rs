@@ -178,10 +178,7 @@ impl CommandResults {
 
 /// The feed omits metadata. The load never reuses an id with different metadata, so no result depends on it.
 fn without_metadata<E>(events: Vec<E>) -> Events<E> {
-    Events {
-        events,
-        metadata: Vec::new(),
-    }
+    fixtures::events(events)
 }
 
 fn matches_filter<T: PartialEq + Default>(filter: T, value: T) -> bool {
@@ -212,28 +209,15 @@ mod tests {
     use super::*;
     use client::{Entry, Sides};
     use ledger::{
-        Amount, Code, CreateAccountResult, CreateTransferResult, Height, LedgerId, Transfer, TransferFlags,
+        Code, CreateAccountResult, CreateTransferResult, Height, LedgerId, Transfer, TransferFlags,
     };
 
-    fn account(id: u128) -> Account {
-        Account {
-            id: AccountId(id),
-            ledger: LedgerId(1),
-            code: Code(1),
-            ..Account::default()
-        }
-    }
+    use fixtures::account;
 
     fn transfer(id: u128, amount: u128) -> Transfer {
         Transfer {
-            id: TransferId(id),
-            debit_account_id: AccountId(1),
-            credit_account_id: AccountId(2),
-            amount: Amount(amount),
             user_data_64: id as u64,
-            ledger: LedgerId(1),
-            code: Code(1),
-            ..Transfer::default()
+            ..fixtures::transfer(id, amount)
         }
     }
 

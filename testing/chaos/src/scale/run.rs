@@ -4,7 +4,6 @@
 use super::load::{RequestGenerator, accounts, metadata_of};
 use super::queries::{QueryStats, run_queries};
 use super::reference::Reference;
-use crate::process::NodeProcess;
 use anyhow::{Context, Result, ensure};
 use client::{Client, Feed};
 use ledger::{Height, LedgerId, Transfer};
@@ -13,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
+use tooling::node::Node;
 
 /// The number of concurrent request streams.
 const STREAMS: u64 = 4;
@@ -50,7 +50,7 @@ pub struct Report {
 /// # Errors
 /// If a result differs from the reference or the node misbehaves.
 pub async fn run(options: &Options, folder: &Path, progress: impl Fn(&str)) -> Result<Report> {
-    let mut node = NodeProcess::new(&options.binary, folder)?;
+    let mut node = Node::new(&options.binary, folder);
     // Produce index runs of many sizes, and merges of them, for any length of history.
     let flush_rows = (options.transfers / 64).clamp(256, 131_072);
     node.configure(&format!("[node]\nindex_flush_rows = {flush_rows}\n"))?;
@@ -77,7 +77,7 @@ pub async fn run(options: &Options, folder: &Path, progress: impl Fn(&str)) -> R
     let restart_duration = tokio::task::block_in_place(|| node.wait_until_ready())?;
     progress("killed and restarted the node; running queries");
     let after_restart = run_queries(&client, &reference, !options.seed, options.queries).await?;
-    node.stop()?;
+    node.terminate()?;
     node.ensure_no_logged_errors()?;
     Ok(Report {
         rows,
@@ -168,7 +168,7 @@ async fn consume_feed(
     }
 }
 
-async fn connect(node: &NodeProcess) -> Result<Client> {
+async fn connect(node: &Node) -> Result<Client> {
     let options = client::Options {
         timeout: TIMEOUT,
         ..client::Options::default()

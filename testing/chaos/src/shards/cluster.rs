@@ -3,13 +3,14 @@
 use super::load::{Chain, Load};
 use super::{Deployment, Options};
 use crate::polling::eventually;
-use crate::test_cluster::{remove_cluster, run_command, stop_cluster};
+use crate::test_cluster::{TestCluster, trade_monitoring_for_archive};
 use anyhow::{Context, Result, bail, ensure};
-use local_cluster::{HostMode, LocalCluster};
+use local_cluster::HostMode;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
-use topology::{Role, Secrets, ShardLayout, TlsMode, host_port};
+use tooling::process::capture;
+use topology::{Role, ShardLayout, TlsMode, host_port};
 
 /// How long a shard stays unreachable. It exceeds the coordinator's timeout.
 const OUTAGE: Duration = Duration::from_secs(15);
@@ -25,72 +26,47 @@ const FAULTS: [&str; 9] = [
     "drop packets to the other shard",
 ];
 
-pub(super) struct ShardedCluster {
-    program: PathBuf,
-    local: LocalCluster,
-}
+pub(super) struct ShardedCluster(TestCluster);
 
 impl ShardedCluster {
-    /// Starts one shard without monitoring and poolers, which two cores cannot carry beside the load.
+    /// Starts the first shard.
     pub(super) fn up(options: &Options) -> Result<Self> {
-        let directory = options.dir.as_path();
-        let program = options.binary.as_path();
-        remove_cluster(directory, program)?;
-        let mut cluster = Self {
-            program: program.to_owned(),
-            local: local_cluster::prepare(directory, Some(HostMode::Netns), program)?,
+        let (directory, program) = (&options.dir, &options.binary);
+        let prepare = || {
+            let local = local_cluster::prepare(directory, Some(HostMode::Netns), program)?;
+            Ok(if options.tls { local.with_tls()? } else { local })
         };
-        if options.tls {
-            cluster.local = cluster.local.with_tls()?;
-        }
-        let (mut topology, (archive, _)) = (cluster.local.topology().clone(), cluster.archive());
-        // Every health check is a TLS handshake, and six hosts share the machine.
-        topology.balance.check_slowdown = options.tls.then_some(4);
-        if options.shared {
-            topology.shard_layout = ShardLayout::Shared;
-        }
-        for host in &mut topology.hosts {
-            host.roles
-                .retain(|role| !matches!(role, Role::Monitor | Role::Pooler));
-        }
-        std::fs::create_dir(&archive)?;
-        topology::host::set_owner(&archive, &topology::host::lookup_user("postgres")?)?;
-        topology.archive = Some(toml::from_str(&format!(
-            "url = 'file://{}'\ndrill = false",
-            archive.display()
-        ))?);
-        // If the secrets already exist, the ledger starts with authentication disabled, so clients need no keys.
-        Secrets::open(&directory.join("secrets"))?;
-        std::fs::write(directory.join("cluster.toml"), toml::to_string_pretty(&topology)?)?;
-        cluster
-            .run("up --detach")
-            .inspect_err(|_| _ = stop_cluster(program, directory))?;
-        cluster.local = LocalCluster::open(directory)?;
-        Ok(cluster)
+        let mut cluster = TestCluster::create(directory, program, prepare, |topology| {
+            // Every health check is a TLS handshake, and six hosts share the machine.
+            topology.balance.check_slowdown = options.tls.then_some(4);
+            if options.shared {
+                topology.shard_layout = ShardLayout::Shared;
+            }
+            trade_monitoring_for_archive(topology, directory)
+        })?;
+        cluster.start("")?;
+        Ok(Self(cluster))
     }
 
-    /// Runs a `shanraq cluster` command.
     fn run(&self, line: &str) -> Result<()> {
-        let mut command = Command::new(&self.program);
-        command
-            .arg("cluster")
-            .args(line.split(' '))
-            .arg("--dir")
-            .arg(self.local.directory());
-        run_command(&mut command)
-            .map(drop)
-            .with_context(|| format!("shanraq cluster {line}"))
+        self.0.commands.run(line).map(drop)
     }
 
     fn hosts_of(&self, shard: u8) -> Vec<String> {
-        let hosts = self.local.topology().hosts.iter().filter(|it| it.shard == shard);
+        let hosts = self
+            .0
+            .local()
+            .topology()
+            .hosts
+            .iter()
+            .filter(|it| it.shard == shard);
         hosts.map(|it| it.name.to_string()).collect()
     }
 
     /// Waits until the cluster has no problem, and returns a shard's writer and primary.
     async fn wait_until_healthy(&self, shard: u8) -> Result<(String, String)> {
         eventually("a healthy cluster", async || {
-            let status = local_cluster::observe(&self.local)?;
+            let status = local_cluster::observe(self.0.local())?;
             ensure!(status.problems.is_empty(), "{}", status.problems.join("; "));
             let leaders = match status.added_shards.into_iter().find(|it| it.shard == shard) {
                 Some(added) => added.writer.zip(added.primary),
@@ -106,7 +82,7 @@ impl ShardedCluster {
 
 impl Deployment for ShardedCluster {
     fn addresses(&self) -> Vec<String> {
-        let topology = self.local.topology();
+        let topology = self.0.local().topology();
         let balancers = topology.hosts_with(Role::Balancer);
         balancers
             .map(|host| host_port(host, topology.ports.balancer_api))
@@ -114,19 +90,17 @@ impl Deployment for ShardedCluster {
     }
 
     fn ca_file(&self) -> Option<PathBuf> {
-        let has_tls = self.local.topology().tls == Some(TlsMode::On);
-        has_tls.then(|| self.local.operator_files().join("authorities.pem"))
+        let has_tls = self.0.local().topology().tls == Some(TlsMode::On);
+        has_tls.then(|| self.0.local().operator_files().join("authorities.pem"))
     }
 
     fn archive(&self) -> (PathBuf, PathBuf) {
-        let directory = self.local.directory();
+        let directory = self.0.local().directory();
         (directory.join("archive"), directory.join("secrets/ledger-keys"))
     }
 
     async fn grow(&mut self) -> Result<()> {
-        self.run("up --detach --shards 2")?;
-        self.local = LocalCluster::open(self.local.directory())?;
-        Ok(())
+        self.0.start("--shards 2")
     }
 
     fn faults(&self) -> Vec<String> {
@@ -153,11 +127,11 @@ impl Deployment for ShardedCluster {
             "move the writer" => {
                 let scheme = if self.ca_file().is_some() { "https://" } else { "" };
                 let address = format!("{scheme}{}", self.addresses()[0]);
-                let mut command = Command::new(&self.program);
+                let mut command = Command::new(&self.0.commands.program);
                 command
                     .args(["shard", "--address", &address, "move", &shard.to_string()])
                     .envs(self.ca_file().map(|file| ("SHANRAQ_CA_FILE", file)));
-                return run_command(&mut command).map(drop);
+                return capture(&mut command).map(drop);
             }
             "kill the writer" => (vec![format!("kill {writer}/node")], true),
             "freeze the writer" => (vec![format!("freeze {writer}/node")], true),
@@ -182,9 +156,6 @@ impl Deployment for ShardedCluster {
     }
 
     fn stop(self, has_passed: bool) -> Result<()> {
-        match has_passed {
-            true => remove_cluster(self.local.directory(), &self.program),
-            false => stop_cluster(&self.program, self.local.directory()),
-        }
+        self.0.finish(has_passed)
     }
 }

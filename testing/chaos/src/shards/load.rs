@@ -1,10 +1,11 @@
 //! The clients of the campaign. Writers open accounts, and pay between random ones with transfers, linked chains and
 //! holds. Each repeats a request until it has an answer. A reader checks the ledger while they do.
 
-use crate::history::Consistency;
-use crate::load::RestClient;
+use crate::history::{Consistency, shard_prefix};
+use crate::load::{Recorder, Request, RequestFailure, RestClient, RestResponse};
 use crate::polling::{eventually, now, number};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
+use ledger::{AccountId, Amount, Code, LedgerId, Transfer, TransferFlags, TransferId};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -15,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
+pub(super) const LEDGER: LedgerId = LedgerId(1);
 const WRITERS: usize = 6;
 /// The only account that may be overdrawn.
 const TREASURY: u128 = 1;
@@ -53,15 +55,16 @@ pub(super) struct Chain {
 
 impl Chain {
     pub(super) fn crosses_shards(&self) -> bool {
-        let prefix = |id| wire::Placement::may_have_prefix(id).then_some(id >> 88);
         self.legs
             .iter()
-            .any(|leg| prefix(leg.debit) != prefix(leg.credit))
+            .any(|leg| shard_prefix(leg.debit) != shard_prefix(leg.credit))
     }
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub(super) struct History {
+    /// Every attempt to book a chain.
+    pub(super) recorder: Arc<Recorder>,
     pub(super) accounts: Vec<u128>,
     pub(super) chains: Vec<Chain>,
     /// Why requests had to be repeated.
@@ -93,21 +96,46 @@ impl Api {
             body => ("POST", body.to_string()),
         };
         let give_up_at = now() + crate::polling::TIMEOUT;
-        while now() < give_up_at {
-            let failure = match self
+        loop {
+            let response = self
                 .client
                 .send(method, path, Consistency::Linearizable, &body)
-                .await
-            {
-                Ok(response) if response.status == 200 => return Ok(response.body),
-                Ok(response) if matches!(response.status, 429 | 502..=504) => response.body.to_string(),
-                Ok(response) => bail!("{path} {body}: {} {}", response.status, response.body),
-                Err(failure) => format!("{failure:?}"),
-            };
-            self.failures.push(format!("{path}: {failure}"));
-            tokio::time::sleep(BACKOFF).await;
+                .await;
+            if let Some(body) = self.answer_or_back_off(path, response, give_up_at).await? {
+                return Ok(body);
+            }
         }
-        bail!("no answer: {:?}", self.failures.last())
+    }
+
+    async fn submit(&mut self, recorder: &Recorder, request: &Request) -> Result<Value> {
+        let give_up_at = now() + crate::polling::TIMEOUT;
+        loop {
+            let (_, response) = self.client.submit(recorder, 0, request).await?;
+            if let Some(body) = self
+                .answer_or_back_off("/v1/transfers", response, give_up_at)
+                .await?
+            {
+                return Ok(body);
+            }
+        }
+    }
+
+    async fn answer_or_back_off(
+        &mut self,
+        path: &str,
+        response: Result<RestResponse, RequestFailure>,
+        give_up_at: Duration,
+    ) -> Result<Option<Value>> {
+        let failure = match response {
+            Ok(response) if response.status == 200 => return Ok(Some(response.body)),
+            Ok(response) if matches!(response.status, 429 | 502..=504) => response.body.to_string(),
+            Ok(response) => bail!("{path}: {} {}", response.status, response.body),
+            Err(failure) => format!("{failure:?}"),
+        };
+        ensure!(now() < give_up_at, "{path} has no answer: {failure}");
+        self.failures.push(format!("{path}: {failure}"));
+        tokio::time::sleep(BACKOFF).await;
+        Ok(None)
     }
 
     async fn new_id(&mut self, beside: Option<u128>) -> Result<u128> {
@@ -244,7 +272,7 @@ impl Client {
             credit: id,
             posted: 200,
         };
-        self.send(vec![funding], json!({})).await.map(drop)
+        self.send(vec![funding], Transfer::default()).await.map(drop)
     }
 
     async fn new_leg(&mut self, beside: Option<u128>) -> Result<Leg> {
@@ -264,48 +292,63 @@ impl Client {
         while legs.len() < count {
             legs.push(self.new_leg(legs.first().map(|it| it.id)).await?);
         }
-        self.send(legs, json!({})).await.map(drop)
+        self.send(legs, Transfer::default()).await.map(drop)
     }
 
     /// Places a hold, and posts it, voids it or lets it expire.
     async fn hold(&mut self) -> Result<()> {
         let leg = self.new_leg(None).await?;
-        let amount = leg.posted.to_string();
-        let fields = json!({ "amount": amount, "flags": ["pending"], "timeout": HOLD_TIMEOUT_S });
-        let (flag, posted) = match (
+        let amount = Amount(leg.posted);
+        let fields = Transfer {
+            amount,
+            flags: TransferFlags::PENDING,
+            timeout: HOLD_TIMEOUT_S,
+            ..Transfer::default()
+        };
+        let (flags, posted) = match (
             self.send(vec![Leg { posted: 0, ..leg }], fields).await?,
             self.random.random_range(0..4),
         ) {
-            (true, 0..=1) => ("post_pending_transfer", leg.posted),
-            (true, 2) => ("void_pending_transfer", 0),
+            (true, 0..=1) => (TransferFlags::POST_PENDING_TRANSFER, leg.posted),
+            (true, 2) => (TransferFlags::VOID_PENDING_TRANSFER, 0),
             _ => return Ok(()),
         };
         let id = self.api.new_id(Some(leg.id)).await?;
-        let fields = json!({ "amount": amount, "flags": [flag], "pending_id": leg.id.to_string() });
+        let fields = Transfer {
+            amount,
+            flags,
+            pending_id: TransferId(leg.id),
+            ..Transfer::default()
+        };
         self.send(vec![Leg { id, posted, ..leg }], fields).await.map(drop)
     }
 
-    /// Sends a chain whose last transfer has further fields, and returns whether it was booked.
-    async fn send(&mut self, legs: Vec<Leg>, fields: Value) -> Result<bool> {
-        let to_json = |leg: &Leg| {
-            json!({
-                "id": leg.id.to_string(), "amount": leg.posted.to_string(), "ledger": 1, "code": 1, "flags": ["linked"],
-                "debit_account_id": leg.debit.to_string(), "credit_account_id": leg.credit.to_string(),
-            })
+    /// Sends a chain whose transfers have the further `fields`, and returns whether it was booked.
+    async fn send(&mut self, legs: Vec<Leg>, fields: Transfer) -> Result<bool> {
+        let to_transfer = |leg: &Leg| Transfer {
+            id: TransferId(leg.id),
+            debit_account_id: AccountId(leg.debit),
+            credit_account_id: AccountId(leg.credit),
+            amount: fields.amount.max(Amount(leg.posted)),
+            ledger: LEDGER,
+            code: Code(1),
+            ..fields
         };
-        let mut transfers: Vec<Value> = legs.iter().map(to_json).collect();
-        let last = transfers.last_mut().context("the chain is empty")?;
-        last["flags"] = json!([]);
-        for (name, value) in fields.as_object().into_iter().flatten() {
-            last[name] = value.clone();
+        let mut transfers: Vec<Transfer> = legs.iter().map(to_transfer).collect();
+        for transfer in transfers.iter_mut().rev().skip(1) {
+            transfer.flags |= TransferFlags::LINKED;
         }
-        let (sent, body) = (now(), json!({ "transfers": transfers }));
-        let reply = self.api.call("/v1/transfers", &body).await?;
+        let request = Request {
+            transfers,
+            chain: Some(self.random.random()),
+        };
+        let (sent, recorder) = (now(), self.shared.history().recorder.clone());
+        let reply = self.api.submit(&recorder, &request).await?;
         let is_booked = is_stored(&reply["results"][0]);
         let mut results = reply["results"].as_array().into_iter().flatten();
         ensure!(
             is_booked || results.all(|it| REFUSALS.iter().any(|name| it["result"] == *name)),
-            "{body}: {reply}"
+            "{request:?}: {reply}"
         );
         let answered = now();
         self.shared.history().chains.push(Chain {

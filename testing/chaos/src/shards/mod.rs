@@ -10,16 +10,16 @@ mod load;
 mod processes;
 
 use crate::polling::{eventually, now};
-use crate::process::NodeProcess;
-use crate::test_cluster::run_command;
 use anyhow::{Context, Result, ensure};
-use load::{Api, History, Load};
+use load::{History, Load};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use tooling::node::Node;
+use tooling::process::capture;
 
 const RESTORES: usize = 2;
 
@@ -121,12 +121,7 @@ async fn campaign(deployment: &mut impl Deployment, options: &Options, seed: u64
             }
             load.wait_for_chains(load::Chain::crosses_shards).await?;
             let history = load.stop().await?;
-            checker::check(
-                &mut Api::new(&addresses, ca_file.as_deref(), 0)?,
-                &history,
-                Duration::MAX,
-            )
-            .await?;
+            checker::check(&addresses, ca_file.as_deref(), &history, Duration::MAX).await?;
             anyhow::Ok(history)
         };
         history = round.await.context(name.to_owned())?;
@@ -188,7 +183,7 @@ async fn check_restore(
             "--from",
             &format!("file://{}", archive.display()),
         ]);
-        run_command(
+        capture(
             restore
                 .arg("--key-file")
                 .arg(&keys)
@@ -197,12 +192,12 @@ async fn check_restore(
         )
     })
     .await?;
-    let mut node = NodeProcess::new(binary, folder.path())?;
+    let mut node = Node::new(binary, folder.path());
     node.verify()?;
     node.spawn()?;
     node.wait_until_ready()?;
-    let count = checker::check(&mut Api::new(&[node.address()], None, 0)?, history, time).await?;
-    node.stop()?;
+    let count = checker::check(std::slice::from_ref(&node.address), None, history, time).await?;
+    node.terminate()?;
     node.verify()?;
     Ok(format!("{count} transfers, balanced and verified"))
 }

@@ -3,17 +3,17 @@
 use super::Deployment;
 use super::load::{Chain, Load};
 use crate::polling::eventually;
-use crate::process::NodeProcess;
-use crate::test_cluster::run_command;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
+use tooling::node::Node;
+use tooling::process::capture;
 
 const SHARDS: usize = 3;
 
 pub(super) struct Processes {
-    nodes: Vec<NodeProcess>,
+    nodes: Vec<Node>,
     binary: PathBuf,
     folder: TempDir,
 }
@@ -39,9 +39,9 @@ impl Processes {
             archive.display()
         );
         if let Some(first) = self.nodes.first() {
-            config += &format!("first = ['{}']\n[node]\nkey_file = {keys:?}\n", first.address());
+            config += &format!("first = ['{}']\n[node]\nkey_file = {keys:?}\n", first.address);
         }
-        let mut node = NodeProcess::new(&self.binary, &folder)?;
+        let mut node = Node::new(&self.binary, &folder);
         node.configure(&config)?;
         node.spawn()?;
         node.wait_until_ready()?;
@@ -52,7 +52,7 @@ impl Processes {
 
 impl Deployment for Processes {
     fn addresses(&self) -> Vec<String> {
-        self.nodes.iter().map(NodeProcess::address).collect()
+        self.nodes.iter().map(|node| node.address.clone()).collect()
     }
 
     fn archive(&self) -> (PathBuf, PathBuf) {
@@ -68,12 +68,12 @@ impl Deployment for Processes {
             let arguments = [
                 "shard",
                 "--address",
-                &self.nodes[0].address(),
+                &self.nodes[0].address,
                 "add",
                 &number.to_string(),
             ];
             eventually("the new shard", async || {
-                run_command(Command::new(&self.binary).args(arguments))
+                capture(Command::new(&self.binary).args(arguments))
             })
             .await?;
         }
@@ -95,10 +95,7 @@ impl Deployment for Processes {
     }
 
     fn stop(mut self, has_passed: bool) -> Result<()> {
-        let result = self
-            .nodes
-            .iter()
-            .try_for_each(NodeProcess::ensure_no_logged_errors);
+        let result = self.nodes.iter().try_for_each(Node::ensure_no_logged_errors);
         if !has_passed || result.is_err() {
             self.folder.disable_cleanup(true);
             eprintln!("the logs are in {}", self.folder.path().display());

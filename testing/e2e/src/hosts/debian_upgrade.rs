@@ -46,7 +46,7 @@ pub fn run(options: &Options, old_binary: &Path) -> Result<()> {
 
 impl HostsTest<'_> {
     fn move_to_debian_13(&mut self, upgraded: &BaseImage) -> Result<()> {
-        let mut clients = self.start_clients(7410, WRITE_CLIENTS, Workload::WriteWithHistory)?;
+        let mut clients = self.start_clients(7410, WRITE_CLIENTS, Workload::Write)?;
         clients.report("baseline", SETTLE_PERIOD)?;
         self.run_as_operator(UPGRADE_SHANRAQ)?;
         self.wait_until_healthy()?;

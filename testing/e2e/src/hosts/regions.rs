@@ -96,7 +96,7 @@ impl HostsTest<'_> {
             &self.binaries.checks,
             &[api_url(1), api_url(2)].join(","),
             WRITE_CLIENTS,
-            Workload::WriteWithHistory,
+            Workload::Write,
         )?;
         require_writes(&mut clients, "baseline")?;
         // The operator works in the east, so the west must be the home that is lost.

@@ -54,7 +54,9 @@ pub fn restore(shanraq: &Path, load: &Path, folder: &Path) -> Result<f64> {
     let mut node = Node::start_under(shanraq, folder)?;
     let workload = format!("bench --workload batch --transfers {RESTORED_TRANSFERS} --address");
     capture(command(load, folder, &workload).arg(&node.address))?;
-    let folder = node.stop_and_keep_files()?.canonicalize()?;
+    node.terminate()?;
+    node.ensure_no_logged_errors()?;
+    let folder = node.data_directory.join("..").canonicalize()?;
     fs::create_dir(folder.join("archive"))?;
     let archive = format!("file://{}/archive", folder.display());
     capture(command(shanraq, &folder, "backup create --dir data --to").arg(&archive))?;

@@ -5,8 +5,9 @@
 use super::ClusterCanary;
 use super::election::Revision;
 use super::world::World;
+use crate::clients::check_acknowledgement;
 use crate::clients::{AccountSelector, activation_request, check_accounts, check_state, request_body};
-use crate::oracle::{CommandIndex, ExpectedReply};
+use crate::oracle::CommandIndex;
 use crate::{Violation, ensure};
 use ledger::{AccountId, ActorId, CommandBody, Height, TimestampNs};
 use ledger_model::Generator;
@@ -482,40 +483,9 @@ impl World {
         request_id: u128,
         response: Result<Reply, SubmitError>,
     ) -> Result<(), Violation> {
-        let reply = match response {
-            Ok(Reply::Accounts(replies)) => ExpectedReply::Accounts(replies),
-            Ok(Reply::Transfers(replies)) => ExpectedReply::Transfers(replies),
-            Ok(Reply::LedgerDescribed(result)) => ExpectedReply::Described(result),
-            Ok(Reply::Cancelled(results)) => ExpectedReply::Cancelled(results),
-            Ok(
-                reply @ (Reply::RulesActivated(_)
-                | Reply::Access(_)
-                | Reply::DocumentsWritten
-                | Reply::Controls(_)
-                | Reply::Shards(_)
-                | Reply::Replayed(_)
-                | Reply::ImportLocksHeld(_)),
-            ) => {
-                return Err(Violation(format!(
-                    "request {request_id} got the unexpected reply {reply:?}"
-                )));
-            }
-            Err(error) => {
-                return Err(Violation(format!(
-                    "request {request_id} failed unexpectedly: {error}"
-                )));
-            }
-        };
-        let Some((index, expected)) = self.oracle.applied.get(&request_id) else {
-            return Err(Violation(format!(
-                "request {request_id} was acknowledged before its block was final"
-            )));
-        };
-        ensure!(
-            *expected == reply,
-            "request {request_id}: got {reply:?}, expected {expected:?}"
-        );
-        let index = *index;
+        let reply = response
+            .map_err(|error| Violation(format!("request {request_id} failed unexpectedly: {error}")))?;
+        let (index, reply) = check_acknowledgement(&self.oracle, request_id, reply)?;
         self.statistics.acknowledged_events += reply.events();
         self.statistics.refused_by_controls += reply.refused_by_controls();
         self.clients.raise_read_floor(self.step_count, index);

@@ -1,10 +1,10 @@
-//! A fake Patroni: its keys and the promotion of standbys. With fencing, the real [`sentinel::fence::judge`]
+//! A fake Patroni: its keys and the promotion of standbys. With fencing, the real [`postgres_failover::fence::judge`]
 //! decides. Without it, a non-binding poll of the other standbys suffices, as in stock Patroni.
 
 use super::servers::Servers;
 use super::wal::SERVERS;
-use sentinel::fence::{FenceVerdict, ServerState, WalPosition, evaluate};
-use sentinel::{Electorate, ServerName};
+use postgres_failover::fence::{FenceVerdict, ServerState, WalPosition, evaluate};
+use postgres_failover::{Electorate, ServerName};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub struct Patroni {

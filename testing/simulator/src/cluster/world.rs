@@ -14,6 +14,7 @@ use crate::oracle::Oracle;
 use crate::profile::{DATA_DIRECTORY, Profile};
 use crate::timing::{SimClock, seed_entropy};
 use crate::{Violation, ensure};
+use faulty_storage::FaultyStorage;
 use journal::{AppendError, Block, WriterId};
 use ledger::Height;
 use ledger_model::Generator;
@@ -24,7 +25,6 @@ use rand::{Rng, RngExt, SeedableRng};
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
-use storage::faulty::FaultyStorage;
 use storage::{DataKey, KeyId, KeyRing, Storage};
 
 /// How many nodes there are.

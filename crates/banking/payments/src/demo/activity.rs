@@ -1,8 +1,9 @@
 //! The demo bank's activity apart from its files: a month of history, open holds and a scheduled transfer.
 
 use super::OPENING_CSV;
-use crate::calendar::to_ledger_time;
-use crate::{AccountKind, AccountRef, InitialLabel, Mapping, NewTransfer, OpeningReport, account_id};
+use crate::booking::{InitialLabel, OpeningReport};
+use crate::model::calendar::to_ledger_time;
+use crate::model::{AccountKind, AccountRef, Mapping, NewTransfer, account_id};
 use ledger::{AccountId, Amount, Code, LedgerId, TimestampNs, Transfer, TransferFlags, TransferId};
 use serde_json::json;
 

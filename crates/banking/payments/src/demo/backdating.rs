@@ -1,7 +1,9 @@
 //! A ledger wrapper that creates accounts and transfers in the past.
 
-use crate::port::{HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, StoredTransfer};
-use crate::{AccountNumber, NumberState, PortError};
+use crate::model::{
+    AccountNumber, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, NumberState,
+    PortError, StoredTransfer,
+};
 use ledger::{
     Account, AccountFlags, AccountId, AccountReply, Code, DescribeLedgerResult, LedgerDescription,
     TimestampNs, TransferFlags, TransferId, TransferReply,

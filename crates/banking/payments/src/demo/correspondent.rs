@@ -2,7 +2,7 @@
 //! except for a fee that the bank has not booked.
 
 use super::Activity;
-use crate::{Mapping, format_minor};
+use crate::model::{Mapping, format_minor};
 use ledger::{AccountId, TimestampNs};
 
 const DAY_NS: u64 = 86_400 * 1_000_000_000;

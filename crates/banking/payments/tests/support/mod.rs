@@ -80,10 +80,7 @@ impl MemoryLedger {
     }
 
     pub fn book_transfer(&mut self, transfer: Transfer) -> TransferReply {
-        let events = Events {
-            events: vec![transfer],
-            metadata: Vec::new(),
-        };
+        let events = fixtures::events(vec![transfer]);
         self.apply(CommandBody::CreateTransfers(events))
             .expect("the command applies")
             .transfers[0]
@@ -183,10 +180,7 @@ fn involves_account(transfer: &Transfer, account: AccountId) -> bool {
 }
 
 fn to_events<T>(items: impl Iterator<Item = (T, Option<String>)>) -> Events<T> {
-    let mut events = Events {
-        events: Vec::new(),
-        metadata: Vec::new(),
-    };
+    let mut events = fixtures::events(Vec::new());
     let mut bytes = 0;
     for (index, (event, metadata)) in items.enumerate() {
         events.events.push(event);

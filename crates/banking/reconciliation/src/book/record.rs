@@ -34,18 +34,6 @@ impl Record {
         self.sequence
     }
 
-    /// When the change was planned, in nanoseconds since 1970.
-    #[must_use]
-    pub fn time_ns(&self) -> u64 {
-        self.time_ns
-    }
-
-    /// Who made the change.
-    #[must_use]
-    pub fn actor(&self) -> u64 {
-        self.actor
-    }
-
     /// The note of a person's decision.
     #[must_use]
     pub fn note(&self) -> Option<&str> {

@@ -6,7 +6,7 @@ use harness::postgres::{Options, SUPERUSER, Servers};
 use journal::{Block, BlockHash, BlockReader, Draft, Journal, LocalJournal, LocalOptions, Term, WriterId};
 use ledger::{Account, Height, Row, RowKind, TransferFlags};
 use ledger_model::{Generator, GeneratorConfig, Model};
-use projection::{
+use sql_projection::{
     BlockSource, ConnectOptions, Metrics, ProjectionError, Projector, ProjectorOptions, ReaderSource, Secret,
     WalStatus, migrate,
 };
@@ -364,10 +364,6 @@ impl RandomHistory {
     /// Makes the following blocks differ from those of another history with the same seed.
     pub fn diverge(&mut self) {
         self.drafts.generator.random_below(2);
-    }
-
-    pub fn block(&self, height: u64) -> Block {
-        self.journal.reader().read(ledger::Height(height)).unwrap()
     }
 
     pub fn head_hash(&self) -> BlockHash {

@@ -7,7 +7,7 @@ use crate::stream::LoadResult;
 use crate::traffic::{AccountDistribution, IdOrder};
 use crate::workloads::Bench;
 use anyhow::{Context, Result, ensure};
-use remote::admin_client::AdminClient;
+use cli_client::admin_client::AdminClient;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -8,9 +8,9 @@ pub mod payments;
 mod processes;
 
 use crate::histogram::{Latencies, Percentiles};
+use crate::rounds::median;
 use crate::stream::{self, ClosedLoop, LoadResult};
 use crate::target::BenchServer;
-use crate::tls_overhead::median;
 use crate::traffic::{self, ACCOUNT_COUNT, AccountDistribution, IdOrder, ShardTraffic, TrafficGenerator};
 use crate::workloads::{self, BATCH_SIZE_MAX};
 use crate::{BenchArgs, BenchReport, Machine, TlsMode};

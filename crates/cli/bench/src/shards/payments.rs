@@ -6,9 +6,9 @@
 use super::first_shard;
 use super::processes::{SHARDS, ShardedLedger, cores_per_shard, thread_usage};
 use crate::real_payments::{self, Population};
+use crate::rounds::{ROUNDS, median};
 use crate::stream::{self, ClosedLoop, LoadResult};
 use crate::target::BenchServer;
-use crate::tls_overhead::{ROUNDS, median};
 use crate::traffic::{AccountDistribution, IdOrder};
 use crate::{BenchArgs, BenchReport, Machine, control_overhead, workloads};
 use anyhow::{Result, ensure};

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use journal::{BlockHash, BlockReader};
 use ledger::Height;
 use node::{Checkpoint, NodeOptions};
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -68,7 +68,7 @@ pub(super) struct BaseBackupTask {
 
 impl BackgroundTask for BaseBackupTask {
     const NAME: &'static str = "archive-backup";
-    const STUCK_AFTER: Duration = service::tasks::LONG_RUN_STUCK_AFTER;
+    const STUCK_AFTER: Duration = runtime::tasks::LONG_RUN_STUCK_AFTER;
 
     fn start(&mut self) {
         node::run_at_low_priority();

@@ -10,7 +10,7 @@ use journal::BlockHash;
 use journal_postgres::{PostgresOptions, Pruner};
 use ledger::Height;
 use node::{Checkpoint, NodeOptions};
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,7 +32,7 @@ pub(super) struct PruneTask {
 
 impl BackgroundTask for PruneTask {
     const NAME: &'static str = "journal-prune";
-    const STUCK_AFTER: Duration = service::tasks::LONG_RUN_STUCK_AFTER;
+    const STUCK_AFTER: Duration = runtime::tasks::LONG_RUN_STUCK_AFTER;
 
     fn start(&mut self) {
         node::run_at_low_priority();

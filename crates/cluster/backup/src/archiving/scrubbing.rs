@@ -5,7 +5,7 @@ use super::{ArchivingState, lock};
 use archive::{ArchiveError, ScrubEvent, Scrubber, Timeline};
 use jiff::Timestamp;
 use ledger::Height;
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -68,7 +68,7 @@ impl ScrubTask {
 
 impl BackgroundTask for ScrubTask {
     const NAME: &'static str = "archive-scrub";
-    const STUCK_AFTER: Duration = service::tasks::LONG_RUN_STUCK_AFTER;
+    const STUCK_AFTER: Duration = runtime::tasks::LONG_RUN_STUCK_AFTER;
 
     fn start(&mut self) {
         node::run_at_low_priority();

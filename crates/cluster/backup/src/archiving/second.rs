@@ -8,7 +8,7 @@ use super::{ArchiveConfig, ArchivingState};
 use crate::settings::BackupSettings;
 use anyhow::Result;
 use node::ClusterView;
-use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown, TaskRunner};
+use runtime::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown, TaskRunner};
 use std::sync::{Arc, Weak, mpsc};
 use std::time::Duration;
 

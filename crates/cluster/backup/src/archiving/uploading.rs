@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use journal::JournalError;
 use node::ClusterView;
 use node::problems::{ARCHIVE_FAILING, JOURNAL_LOST, SEGMENT_DAMAGED, UNRECOVERABLE};
-use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, Weak};

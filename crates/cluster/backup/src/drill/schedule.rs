@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use jiff::Timestamp;
 use metrics::{Collector, Exposition};
 use node::Node;
-use service::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
 use std::io::Read as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
@@ -101,7 +101,7 @@ impl DrillScheduler {
 
 impl BackgroundTask for DrillScheduler {
     const NAME: &'static str = "drills";
-    const STUCK_AFTER: Duration = service::tasks::LONG_RUN_STUCK_AFTER;
+    const STUCK_AFTER: Duration = runtime::tasks::LONG_RUN_STUCK_AFTER;
     const ON_SHUTDOWN: OnShutdown = OnShutdown::Wait;
 
     fn start(&mut self) {

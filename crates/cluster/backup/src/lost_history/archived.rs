@@ -4,7 +4,7 @@ use super::{ListSource, ListWriter, Loss, salvage};
 use crate::copying::Cut;
 use anyhow::{Context, Result, ensure};
 use archive::{LostTail, Store};
-use controls::recovery::GapCause;
+use controls_state::recovery::GapCause;
 use journal::BlockReader as _;
 use node::MetadataCipher;
 use std::path::Path;

@@ -10,15 +10,15 @@ mod reviews;
 
 use super::{Governance, Tail};
 use anyhow::{Context, Result};
-use auth::{LedgerDurability, Webhook};
-use controls::compliance::{Caps, CaseStatus, ComplianceSetting, LimitSubject};
-use controls::contract::{Carrier, ChangeKind, Restore};
-use controls::recovery::{RecoveryAction, Restriction};
-use controls::{Action, AmountRule, CaseKind, Controls, ProposalStatus, Setting};
+use controls_state::compliance::{Caps, CaseStatus, ComplianceSetting, LimitSubject};
+use controls_state::contract::{Carrier, ChangeKind, Restore};
+use controls_state::recovery::{RecoveryAction, Restriction};
+use controls_state::{Action, AmountRule, CaseKind, Controls, ProposalStatus, Setting};
 use journal::Command;
 use ledger::{ActorId, TimestampNs};
 use node::MetadataCipher;
-use records::{Collection, PutDocument};
+use records::{Collection, PutDocument, Webhook};
+use regions::LedgerDurability;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -49,8 +49,8 @@ pub(super) struct Outcome {
     pub undone: Vec<String>,
 }
 
-pub(super) fn recovery_command(action: RecoveryAction) -> controls::Command {
-    controls::Command::new(0, Action::Recovery(action))
+pub(super) fn recovery_command(action: RecoveryAction) -> controls_state::Command {
+    controls_state::Command::new(0, Action::Recovery(action))
 }
 
 impl Outcome {
@@ -161,13 +161,13 @@ impl<'a> Comparison<'a> {
             "adding or editing a `permit`, or removing a `forbid`, in the policies",
         );
         if text != current {
-            let changes = vec![access::Change::SetPolicies {
+            let changes = vec![access_state::Change::SetPolicies {
                 instead_of: Some(current.to_owned()),
                 text,
             }];
             out.carried.push(Carried {
                 name: "policies".to_owned(),
-                command: Command::Access(access::Command {
+                command: Command::Access(access_state::Command {
                     actor: self.author(),
                     changes,
                 }),
@@ -282,7 +282,7 @@ impl<'a> Comparison<'a> {
             settings.suspend_network_s = current.suspend_network_s.max(after.suspend_network_s);
         }
         settings.durable_reads |= after.durable_reads && !before.durable_reads;
-        let reach = |it: &controls::AuditSettings| {
+        let reach = |it: &controls_state::AuditSettings| {
             if it.search_days == 0 {
                 u32::MAX
             } else {
@@ -292,7 +292,7 @@ impl<'a> Comparison<'a> {
         if reach(after) > reach(before).max(reach(current)) {
             settings.search_days = after.search_days;
         }
-        let is_new = |witness: &&controls::Witness| {
+        let is_new = |witness: &&controls_state::Witness| {
             !before
                 .witnesses
                 .iter()
@@ -349,7 +349,7 @@ impl<'a> Comparison<'a> {
                 list: list.clone(),
                 salt: after.salt.clone(),
             };
-            let command = controls::Command {
+            let command = controls_state::Command {
                 attachment: data_encoding::BASE64.decode(encoded.as_bytes())?.into(),
                 ..recovery_command(RecoveryAction::Carry(Box::new(restriction)))
             };

@@ -1,11 +1,11 @@
 //! The part of the replicated state that restricts what may happen. It follows from the entries of shard 0 without
 //! replaying any transfer.
 
-use access::{Access, Change, ChangeResult};
+use access_state::{Access, Change, ChangeResult};
 use anyhow::Result;
-use controls::compliance::ComplianceAction;
-use controls::contract::Restore;
-use controls::{Action, Controls};
+use controls_state::compliance::ComplianceAction;
+use controls_state::contract::Restore;
+use controls_state::{Action, Controls};
 use data_encoding::BASE64;
 use journal::{BlockReader, Command, Entry, Results};
 use ledger::{Height, TimestampNs};
@@ -127,7 +127,7 @@ impl Governance {
 }
 
 /// Applies an access command that succeeded when it was first made.
-pub(super) fn apply_what_is_valid(access: &mut Access, at: TimestampNs, command: &access::Command) {
+pub(super) fn apply_what_is_valid(access: &mut Access, at: TimestampNs, command: &access_state::Command) {
     if access.apply(at, command) == ChangeResult::Done {
         return;
     }
@@ -141,7 +141,7 @@ pub(super) fn apply_what_is_valid(access: &mut Access, at: TimestampNs, command:
             .actors()
             .find(|user| user.is_administrator() && !user.is_disabled);
         let (actor, changes) = (administrator.map_or(0, |user| user.number), vec![change]);
-        access.apply(at, &access::Command { actor, changes });
+        access.apply(at, &access_state::Command { actor, changes });
     }
 }
 

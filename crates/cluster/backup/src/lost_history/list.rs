@@ -13,7 +13,7 @@ use ledger::{
 };
 use node::replay::{Effect, Origin, Proof, Step};
 use node::{IdempotencyMarkers, MetadataCipher, ShardId};
-use service::signals::remove_on_stop_signal;
+use runtime::signals::remove_on_stop_signal;
 use std::collections::{HashMap, HashSet};
 use std::io::{BufWriter, IntoInnerError, Write};
 use std::path::Path;
@@ -266,7 +266,7 @@ fn lost_claims(blocks: &dyn BlockReader, cut: Cut) -> Result<Claims> {
                 claims.extend(named.map(|it| ((maker, TransferId(it.user_data_128)), markers)));
             }
             if let Some(Command::Controls(previous)) = entries[..index].last().map(|it| &it.command)
-                && let controls::Action::Propose(proposal) = &previous.action
+                && let controls_state::Action::Propose(proposal) = &previous.action
                 && let Some(proposed) = proposal.content.transfers()
                 && proposed.events.first().is_some_and(|it| it.id == first_id)
             {
@@ -281,7 +281,7 @@ fn lost_claims(blocks: &dyn BlockReader, cut: Cut) -> Result<Claims> {
 fn balancing_amounts(blocks: &dyn BlockReader, cut: Cut, tail: &Tail) -> Result<HashMap<TransferId, Amount>> {
     let mut amounts = HashMap::new();
     if tail.has_balancing_transfers {
-        let mut replica = projection::Replica::default();
+        let mut replica = sql_projection::Replica::default();
         for block in blocks.scan(Height(1)) {
             let block = block.context("the amounts of balancing transfers need all earlier blocks")?;
             replica.apply(&block, |outcome| {

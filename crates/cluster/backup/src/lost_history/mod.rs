@@ -1,7 +1,7 @@
 //! The one path for lost history. A restore, a forced region failover, salvage and an accepted loss all take it.
 //!
 //! Each copy that still holds lost entries is read into a [`Tail`]. A [`Plan`] compares the tails with the surviving
-//! [`Governance`], as the contracts in [`controls::contract`] demand. Its commands are journaled before the ledger serves
+//! [`Governance`], as the contracts in [`controls_state::contract`] demand. Its commands are journaled before the ledger serves
 //! or, for salvage, submitted to the running ledger. [`ListWriter`] writes the money's part for a replay.
 
 mod archived;
@@ -12,6 +12,7 @@ mod list;
 mod outdated;
 mod plan;
 mod resume_time;
+mod revocations;
 pub mod salvage;
 mod steps;
 mod tail;

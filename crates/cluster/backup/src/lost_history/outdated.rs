@@ -2,9 +2,9 @@
 //! meanwhile. Each function describes a change that is therefore undone, or returns `None`.
 
 use super::Loss;
-use access::{Access, Change};
-use controls::privacy::{Privacy, PrivacyAction, PrivacySetting};
-use controls::recovery::{GapCause, PrivacyChange};
+use access_state::{Access, Change};
+use controls_state::privacy::{Privacy, PrivacyAction, PrivacySetting};
+use controls_state::recovery::{GapCause, PrivacyChange};
 
 pub(super) fn privacy_change(loss: &Loss, current: &Privacy, change: &PrivacyChange) -> Option<String> {
     let tail = loss.tails.first().filter(|_| loss.cause == GapCause::Salvage)?;
@@ -50,7 +50,9 @@ pub(super) fn privacy_change(loss: &Loss, current: &Privacy, change: &PrivacyCha
             (!applies).then(|| {
                 format!(
                     "changing the {}",
-                    controls::Setting::Privacy(setting.clone()).item().escape_debug()
+                    controls_state::Setting::Privacy(setting.clone())
+                        .item()
+                        .escape_debug()
                 )
             })
         }
@@ -82,10 +84,10 @@ pub(super) fn access_change(loss: &Loss, current: &Access, change: &Change) -> O
 mod tests {
     use super::super::{Governance, Tail};
     use super::*;
-    use controls::compliance::ComplianceAction;
-    use controls::compliance::ComplianceSetting::Unfreeze;
-    use controls::privacy::ErasureStage;
-    use controls::{Action, Setting};
+    use controls_state::compliance::ComplianceAction;
+    use controls_state::compliance::ComplianceSetting::Unfreeze;
+    use controls_state::privacy::ErasureStage;
+    use controls_state::{Action, Setting};
     use journal::{Command, Entry, Results};
     use ledger::TimestampNs;
     use storage::{DataKey, KeyId, KeyRing};
@@ -93,7 +95,7 @@ mod tests {
     fn entry(at: u64, action: Action) -> Entry {
         Entry {
             timestamp: TimestampNs(at),
-            command: Command::Controls(controls::Command::new(0, action)),
+            command: Command::Controls(controls_state::Command::new(0, action)),
             results: Results::None,
         }
     }
@@ -101,13 +103,13 @@ mod tests {
     fn access_entry(at: u64, actor: u64, changes: Vec<Change>) -> Entry {
         Entry {
             timestamp: TimestampNs(at),
-            command: Command::Access(access::Command { actor, changes }),
-            results: Results::Access(access::ChangeResult::Done),
+            command: Command::Access(access_state::Command { actor, changes }),
+            results: Results::Access(access_state::ChangeResult::Done),
         }
     }
 
     fn password(at: u64, value: &str) -> Entry {
-        let credential = Some(access::Credential {
+        let credential = Some(access_state::Credential {
             value: value.to_owned(),
             proves_alone: true,
         });
@@ -125,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_lost_suspension_of_an_older_case_stays_in_force() {
-        let (kind, subject) = (controls::CaseKind::RefusalBurst, "till".to_owned());
+        let (kind, subject) = (controls_state::CaseKind::RefusalBurst, "till".to_owned());
         let case = Action::OpenCase {
             kind,
             subject: subject.clone(),
@@ -135,8 +137,8 @@ mod tests {
         };
         let mut before = Governance::default();
         before.add(&entry(1, case));
-        let suspension = controls::Suspension {
-            target: controls::Suspended::Tokens(7),
+        let suspension = controls_state::Suspension {
+            target: controls_state::Suspended::Tokens(7),
             until: u64::MAX,
         };
         let mut tail = Tail::new("timeline".to_owned(), 0, before.clone());
@@ -161,14 +163,19 @@ mod tests {
     #[test]
     fn salvage_overrides_nothing_that_was_decided_after_the_failover() {
         let mut before = Governance::default();
-        let verifier = access::KeyVerifier {
+        let verifier = access_state::KeyVerifier {
             data_key: 1,
             mac: String::new(),
         };
         before.add(&access_entry(
             1,
             0,
-            access::first_administrator_changes(&before.access, "admin".to_owned(), "k".to_owned(), verifier),
+            access_state::first_administrator_changes(
+                &before.access,
+                "admin".to_owned(),
+                "k".to_owned(),
+                verifier,
+            ),
         ));
         before.add(&password(2, "first"));
         let freeze = |account| {

@@ -3,17 +3,17 @@
 use super::carriers::{Comparison, recovery_command};
 use super::governance::apply_what_is_valid;
 use super::resume_time::resume_time;
+use super::revocations::{RevocationOptions, revocations};
 use super::{Governance, Tail, outdated};
 use crate::restore_target::random_writer_id;
-use access::ChangeResult;
+use access_state::ChangeResult;
 use anyhow::{Result, anyhow, bail};
-use auth::RevocationOptions;
-use controls::compliance::Stamp;
-use controls::privacy::{ErasureStage, LegalHold, PrivacyAction, PrivacySetting};
-use controls::recovery::{
+use controls_state::compliance::Stamp;
+use controls_state::privacy::{ErasureStage, LegalHold, PrivacyAction, PrivacySetting};
+use controls_state::recovery::{
     Gap, GapCause, LEGAL_HOLD_PREFIX, PrivacyChange, RecoveryAction, Restriction, Stop,
 };
-use controls::{Action, Exception};
+use controls_state::{Action, Exception};
 use journal::{Command, Draft, Entry, Journal, Results, WriterId};
 use ledger::{RECOVERY_SINCE, TimestampNs};
 use node::MetadataCipher;
@@ -118,7 +118,7 @@ impl Loss {
                 "--leave-out: {name:?} is no restriction of the lost history that can be left out; the first are {names:?}"
             );
         }
-        let last = |number: fn(&controls::Controls) -> u64| {
+        let last = |number: fn(&controls_state::Controls) -> u64| {
             self.tails
                 .iter()
                 .map(|it| number(&it.after.controls))
@@ -142,8 +142,8 @@ impl Loss {
             } else {
                 BTreeSet::new()
             },
-            last_proposal: last(controls::Controls::last_proposal_id),
-            last_case: last(controls::Controls::last_case_id),
+            last_proposal: last(controls_state::Controls::last_proposal_id),
+            last_case: last(controls_state::Controls::last_case_id),
         })));
         Ok(plan)
     }
@@ -294,7 +294,7 @@ impl Plan {
                 }
             }
             for (times, transfers) in &tail.rebookings {
-                self.push(Command::Controls(controls::Command {
+                self.push(Command::Controls(controls_state::Command {
                     attachment: data_encoding::BASE64.decode(transfers.as_bytes())?.into(),
                     ..recovery_command(RecoveryAction::RecordRebooking(*times))
                 }));
@@ -409,7 +409,7 @@ impl Plan {
             left_out: self.leave_out.clone(),
             needs_approvers: self.state.controls.approval().is_some(),
         };
-        let revocations = auth::revocations(current, &latest, &options, self.state.time);
+        let revocations = revocations(current, &latest, &options, self.state.time);
         let revocations =
             revocations.map_err(|result| anyhow!("later revocations cannot be applied: {result}"))?;
         for name in revocations.restrictions {
@@ -471,7 +471,7 @@ impl Plan {
                     command: Some(changes.clone()),
                 };
                 vec![
-                    Command::Controls(controls::Command::new(0, exemption)),
+                    Command::Controls(controls_state::Command::new(0, exemption)),
                     command.clone(),
                 ]
             }

@@ -1,7 +1,7 @@
 //! Chooses the time from which a ledger continues after a loss of history.
 
 use crate::timestamp::format_timestamp;
-use controls::recovery::GapCause;
+use controls_state::recovery::GapCause;
 use ledger::TimestampNs;
 use node::SystemClock;
 

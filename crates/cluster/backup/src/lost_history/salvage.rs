@@ -9,7 +9,7 @@ use data_encoding::BASE64;
 use journal::{BlockReader, Command};
 use ledger::Height;
 use node::{MetadataCipher, Node, Preconditions, Reply, Request, RequestBody, Share};
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::sync::Mutex;
 use std::time::Duration;
 use storage::{FileSystem, KeyRing, Storage as _};
@@ -105,7 +105,7 @@ impl SalvageTask {
             _ => unreachable!("a plan moves no money"),
         };
         let preconditions = Preconditions {
-            exception: Some(controls::Exception::LostHistory),
+            exception: Some(controls_state::Exception::LostHistory),
             ..Preconditions::default()
         };
         let reply = self.0.submit_for(
@@ -119,7 +119,7 @@ impl SalvageTask {
         )?;
         if let Reply::Access(result) = reply.blocking_recv()?? {
             ensure!(
-                result == access::ChangeResult::Done,
+                result == access_state::ChangeResult::Done,
                 "a revocation failed: {result}"
             );
         }

@@ -1,6 +1,6 @@
 //! Divides a journal entry into the steps that reproduce its effects on the books.
 
-use controls::contract::Restore;
+use controls_state::contract::Restore;
 use journal::{Command, Entry, Results};
 use ledger::{
     AccountId, CancelTransferResult, CommandBody, CreateAccountResult, CreateTransferResult,
@@ -149,11 +149,17 @@ fn slice<E: Copy>(request: &Events<E>, positions: Range<usize>) -> Events<E> {
 /// Whether somebody has used the ledger, as opposed to what a node or its probe does by itself.
 pub(crate) fn is_client_write(entry: &Entry, shard: ShardId) -> bool {
     if let journal::Command::Controls(command) = &entry.command {
-        return matches!(command.action, controls::Action::Compliance(_)) && !command.is_from_system();
+        return matches!(command.action, controls_state::Action::Compliance(_)) && !command.is_from_system();
     }
     steps_of(entry, shard).iter().any(|step| match &step.effect {
-        Effect::Transfers { chain, .. } => chain.events.iter().any(|it| it.ledger != auth::PROBE_LEDGER),
-        Effect::Accounts(chain) => chain.events.iter().any(|it| it.ledger != auth::PROBE_LEDGER),
+        Effect::Transfers { chain, .. } => chain
+            .events
+            .iter()
+            .any(|it| it.ledger != access_state::PROBE_LEDGER),
+        Effect::Accounts(chain) => chain
+            .events
+            .iter()
+            .any(|it| it.ledger != access_state::PROBE_LEDGER),
         _ => false,
     })
 }

@@ -2,11 +2,11 @@
 
 use super::Governance;
 use super::steps::steps_of;
-use access::ChangeResult;
-use controls::compliance::{ComplianceAction, ListSummary, Stamp};
-use controls::contract::{ChangeKind, Restore};
-use controls::recovery::{Gap, PrivacyChange, Rebooking, RecoveryAction, Restriction, Stop};
-use controls::{Action, Content, Setting};
+use access_state::ChangeResult;
+use controls_state::compliance::{ComplianceAction, ListSummary, Stamp};
+use controls_state::contract::{ChangeKind, Restore};
+use controls_state::recovery::{Gap, PrivacyChange, Rebooking, RecoveryAction, Restriction, Stop};
+use controls_state::{Action, Content, Setting};
 use data_encoding::BASE64;
 use journal::{Command, Entry, Results};
 use ledger::TransferFlags;
@@ -32,7 +32,7 @@ pub struct Tail {
     /// The gaps that this timeline has recorded itself, each with the state that followed.
     pub(super) gaps: Vec<(Gap, Governance)>,
     /// By time, so that a change that two timelines share counts once.
-    pub(super) access_changes: BTreeMap<u64, access::Command>,
+    pub(super) access_changes: BTreeMap<u64, access_state::Command>,
     pub(super) privacy_changes: BTreeMap<u64, PrivacyChange>,
     /// The newest sanctions list of each source, in Base64, and the hashes of all lists.
     pub(super) lists: BTreeMap<String, String>,
@@ -136,7 +136,7 @@ impl Tail {
                 Effect::Labeled(account, _) => self.labeled_at.extend([(account.0, step.origin.at.0)]),
                 Effect::Numbered { hash, .. } => self.decided.extend([hash]),
                 Effect::Accounts(chain) => {
-                    let numbered = chain.events.iter().filter(|it| auth::is_opened_by_import(it));
+                    let numbered = chain.events.iter().filter(|it| payments::is_opened_by_import(it));
                     self.decided.extend(numbered.map(|it| it.id.0));
                 }
                 Effect::Described(_) | Effect::Failed(..) => {}
@@ -149,7 +149,7 @@ impl Tail {
         }
     }
 
-    fn add_controls_command(&mut self, at: u64, command: &controls::Command) {
+    fn add_controls_command(&mut self, at: u64, command: &controls_state::Command) {
         let stamp = Stamp {
             by: command.actor,
             at,

@@ -7,7 +7,7 @@
 use super::point::creates_transfer;
 use anyhow::Result;
 use archive::Chain;
-use controls::contract::ChangeKind;
+use controls_state::contract::ChangeKind;
 use journal::{BlockReader as _, Command, Entry};
 use ledger::{ActorId, CommandBody, Height, TimestampNs, TransferId};
 use shards::{PART_MARKS_SINCE, RequestId, ShardId, VOTE_TIMEOUT_NS};

@@ -3,8 +3,8 @@
 use crate::SECOND_NS;
 use crate::recorder::network_of;
 use crate::spool::USER_NETWORK_BITS;
-use access::{ADMINISTRATOR, Access, Actor, ActorKind, SECURITY_OFFICER};
-use controls::{APPROVER, Action, CaseKind, Controls};
+use access_state::{ADMINISTRATOR, Access, Actor, ActorKind, SECURITY_OFFICER};
+use controls_state::{APPROVER, Action, CaseKind, Controls};
 use evidence::record::{OK, PERMISSION_DENIED, Record, Subject, SubjectKind};
 use ledger::{ActorId, TimestampNs};
 use std::collections::HashMap;

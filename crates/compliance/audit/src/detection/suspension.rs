@@ -5,8 +5,8 @@
 use crate::SECOND_NS;
 use crate::recorder::network_of;
 use crate::spool::USER_NETWORK_BITS;
-use access::Access;
-use controls::{Action, CaseKind, Controls, Suspended, Suspension};
+use access_state::Access;
+use controls_state::{Action, CaseKind, Controls, Suspended, Suspension};
 use evidence::record::Record;
 
 /// The suspension that follows a finding, if any. `record` is the one that completed the finding.

@@ -4,8 +4,8 @@
 //! groups the rows that look alike.
 
 use super::rounding::{TimeUnit, round_amount};
-use super::sorter::Record;
 use super::{HistoryEntry, KeyedHash, Options};
+use external_sort::Record;
 use ledger::{Account, AccountFlags, LedgerDescription, TransferFlags};
 use std::io::{self, Read, Write};
 
@@ -125,7 +125,7 @@ impl Pseudonym {
     }
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AccountRecord {
     period_start_s: u64,
     ledger: u32,
@@ -168,7 +168,7 @@ fn kind_index(entry: &HistoryEntry) -> u8 {
     }
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct TransferRecord {
     period_start_s: u64,
     ledger: u32,

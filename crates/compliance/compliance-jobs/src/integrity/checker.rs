@@ -114,10 +114,10 @@ impl Checker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use faulty_storage::FaultyStorage;
     use ledger::*;
     use std::path::Path;
     use std::sync::Arc;
-    use storage::faulty::FaultyStorage;
     use storage::{DataKey, KeyId, KeyRing};
 
     fn apply(ledger: &mut Ledger, body: CommandBody) -> Outcome {
@@ -136,37 +136,20 @@ mod tests {
 
     fn transfer(id: u128, amount: u128, flags: TransferFlags, pending_id: u128) -> CommandBody {
         let events = vec![Transfer {
-            id: TransferId(id),
-            debit_account_id: AccountId(1),
-            credit_account_id: AccountId(2),
-            amount: Amount(amount),
             pending_id: TransferId(pending_id),
-            ledger: LedgerId(1),
-            code: Code(1),
             flags,
-            ..Transfer::default()
+            ..fixtures::transfer(id, amount)
         }];
-        CommandBody::CreateTransfers(Events {
-            events,
-            metadata: Vec::new(),
-        })
+        CommandBody::CreateTransfers(fixtures::events(events))
     }
 
     /// Books a hold, its post and a transfer, lets `damage` edit the history, and checks it from `first_row`.
     fn difference_after(first_row: u64, damage: impl FnOnce(&mut Vec<Outcome>)) -> Option<String> {
         let mut ledger = Ledger::new();
-        let account = |id| Account {
-            id: AccountId(id),
-            ledger: LedgerId(1),
-            code: Code(1),
-            ..Account::default()
-        };
+        let account = fixtures::account;
         let events = vec![account(1), account(2)];
         let commands = [
-            CommandBody::CreateAccounts(Events {
-                events,
-                metadata: Vec::new(),
-            }),
+            CommandBody::CreateAccounts(fixtures::events(events)),
             transfer(1, 10, TransferFlags::PENDING, 0),
             transfer(2, 4, TransferFlags::POST_PENDING_TRANSFER, 1),
             transfer(3, 7, TransferFlags::empty(), 0),

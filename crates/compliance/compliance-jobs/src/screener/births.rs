@@ -2,7 +2,7 @@
 
 use super::search::{Flagged, Suspect};
 use crate::names::fold;
-use controls::compliance::Target;
+use controls_state::compliance::Target;
 use foldhash::HashMap;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX};
 use node::Node;

@@ -3,7 +3,7 @@
 use super::Screener;
 use super::search::Suspect;
 use crate::names::{Name, fold};
-use controls::compliance::CountryAction;
+use controls_state::compliance::CountryAction;
 use screening::Places;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,7 +7,7 @@ use super::search::{Budget, Search, Stop};
 use super::{Subject, SubjectText};
 use crate::{Service, compute};
 use boxed_async::boxed;
-use controls::compliance::Target;
+use controls_state::compliance::Target;
 use node::{Node, Screened, SubmitError};
 use std::cell::Cell;
 use std::collections::VecDeque;

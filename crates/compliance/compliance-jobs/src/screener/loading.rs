@@ -2,7 +2,7 @@
 
 use super::{Screener, countries};
 use crate::{ComplianceError, Service, compute, names};
-use controls::compliance::{Screening, StoredList};
+use controls_state::compliance::{Screening, StoredList};
 use screening::{Index, List, Lookup, Searcher};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError, Weak};

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::{ListUpdate, TestService, summarize_list};
-use controls::compliance::{ComplianceAction, ListSummary};
-use controls::privacy::PrivacyAction;
+use controls_state::compliance::{ComplianceAction, ListSummary};
+use controls_state::privacy::PrivacyAction;
 use screening::TextKind;
 use std::time::{Duration, Instant};
 
@@ -76,7 +76,7 @@ fn simultaneous_callers_share_one_index() {
 async fn any_change_of_the_privacy_state_replaces_the_caches_but_not_the_index() {
     let service = &TestService::start().service;
     let before = import(service, "Ilbert Norvia").await;
-    let command = controls::Command::new(0, controls::Action::Privacy(PrivacyAction::LiftCaps));
+    let command = controls_state::Command::new(0, controls_state::Action::Privacy(PrivacyAction::LiftCaps));
     let request = node::Request {
         actor: ledger::ActorId(0),
         body: node::RequestBody::Controls(Box::new(command)),

@@ -1,13 +1,12 @@
 //! The screening of one batch: turns hits into findings, unless they were cleared for this party.
 
-use super::births;
 use super::own_numbers::OwnNumbers;
 use super::scope::StatedParties;
 use super::search::{Flagged, Suspect};
-use super::{Evidence, Screener};
+use super::{Evidence, Screener, births};
 use crate::bank_accounts::BankAccounts;
 use crate::{encrypt, names};
-use controls::compliance::{
+use controls_state::compliance::{
     AccountPair, Compliance, ComplianceCase, Confirmation, DISMISSED_HIT, Finding, HitKey, Observation,
     Target,
 };
@@ -30,7 +29,7 @@ struct Run<'a> {
     screener: &'a Screener,
     node: &'a Node,
     sender: &'a str,
-    controls: Arc<controls::Controls>,
+    controls: Arc<controls_state::Controls>,
     confirmations: OnceCell<Vec<Confirmation>>,
     bank_accounts: BankAccounts,
     /// The dates of birth that may dismiss hits, by account.

@@ -3,7 +3,7 @@
 use super::Screener;
 use crate::names;
 use aws_lc_rs::digest::{SHA256, digest};
-use controls::compliance::Target;
+use controls_state::compliance::Target;
 use foldhash::HashMap;
 use ledger::Transfer;
 use payment_view::StatedPayment;

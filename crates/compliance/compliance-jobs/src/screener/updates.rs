@@ -4,7 +4,7 @@ use super::loading::Tables;
 use crate::list_changes::{decode, in_force};
 use crate::{ComplianceError, Service, compute};
 use boxed_async::boxed;
-use controls::compliance::{ComplianceSetting, ListSummary};
+use controls_state::compliance::{ComplianceSetting, ListSummary};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;

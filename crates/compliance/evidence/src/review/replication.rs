@@ -3,7 +3,7 @@
 use super::Review;
 use crate::format_time;
 use crate::shard_set::Fingerprint;
-use controls::contract::Shards;
+use controls_state::contract::Shards;
 use journal::{Block, Entry};
 use ledger::TimestampNs;
 use state::{Command, Replicated};

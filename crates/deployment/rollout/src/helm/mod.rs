@@ -25,7 +25,7 @@ pub use setup::Setup;
 pub use sites::share;
 
 use crate::ClusterError;
-use crate::health_check::{HealthChecker, REQUEST_TIMEOUT};
+use crate::health_check::HealthChecker;
 use keys::Entries;
 use record::Record;
 use serde_json::Value;
@@ -158,10 +158,7 @@ fn active_rules_version(topology: &Topology, secrets_dir: &Path) -> Result<Optio
     let (checker, tls) = HealthChecker::open(topology, secrets_dir)?;
     let version = |host| {
         let endpoint = checker.endpoint(host, topology.ports.node, &tls);
-        let status = crate::http::get(&endpoint, "/status", REQUEST_TIMEOUT)
-            .ok()?
-            .json(&endpoint)
-            .ok()?;
+        let status = endpoint.probe_json("/status")?;
         u32::try_from(status["rules_version"].as_u64()?).ok()
     };
     Ok(topology.hosts_with(Role::Node).filter_map(version).max())

@@ -19,8 +19,8 @@ use crate::announcement::Announcement;
 use crate::apply::ProgressCallback;
 use crate::etcd_access::EtcdAccess;
 use crate::host_manager::run_to_completion;
-use crate::pods::poll_until;
-use crate::pods::sets::StatefulSets;
+use crate::pods::replacement::{Pods, poll_until};
+use crate::pods::sets::{Pod, StatefulSets};
 use crate::remote_status::wait_until_healthy;
 use crate::renew::PatroniClient;
 use crate::request_stats::RequestStats;
@@ -35,8 +35,6 @@ use topology::{Secrets, Topology, VirtualIp, chart};
 
 /// The annotation with which the chart tells which release a StatefulSet belongs to.
 const REVISION_ANNOTATION: &str = "shanraq/revision";
-/// A new pod may get its files from the kubelet's cache once more, but not forever.
-const REPLACEMENTS_PER_POD_MAX: u32 = 3;
 /// Requests must be degraded in this many periods in a row. One bad period may have another cause, and the job that
 /// it would stop may be a rollback.
 const BAD_PERIODS_MAX: u32 = 3;
@@ -268,26 +266,6 @@ impl Job<'_> {
         objects::store_keys(&self.api, &entries)
     }
 
-    /// Polls the pods until `find_problems` returns none. Fails at once if another release has taken over, because its
-    /// job waits for this one.
-    fn wait_for_pods(
-        &self,
-        find_problems: fn(&StatefulSets) -> Vec<String>,
-    ) -> Result<StatefulSets, ClusterError> {
-        poll_until(self.setup.timeout, || {
-            let pods = self.api.list(PODS)?;
-            let sets = match self.own_sets()? {
-                Ok(sets) => StatefulSets::parse(&[sets, pods].concat()).expecting_files(&self.digests),
-                Err(superseded) => return Ok(Ok(Err(ClusterError::Refused(superseded)))),
-            };
-            let problems = find_problems(&sets);
-            Ok(problems
-                .is_empty()
-                .then_some(Ok(sets))
-                .ok_or_else(|| problems.join("; ")))
-        })?
-    }
-
     fn wait_until_healthy(&self) -> Result<StatefulSets, ClusterError> {
         self.wait_for_pods(StatefulSets::problems)?;
         match self.topology.has_regions() {
@@ -295,16 +273,6 @@ impl Job<'_> {
             false => wait_until_healthy(&self.topology, &self.secrets_dir, self.setup.timeout)?,
         }
         self.wait_for_pods(StatefulSets::problems)
-    }
-
-    /// Such pods serve nothing, and this release may be what repairs them.
-    fn replace_unready_pods(&self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
-        let sets = self.wait_for_pods(StatefulSets::unobserved_changes)?;
-        for pod in sets.outdated().filter(|pod| !pod.is_ready) {
-            progress(&format!("replacing {}, which is not ready", pod.name));
-            self.api.evict(&pod.name, &pod.uid)?;
-        }
-        Ok(())
     }
 
     fn migrate(&mut self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
@@ -346,7 +314,7 @@ impl Job<'_> {
 
     fn replace_outdated_pods(
         &self,
-        mut sets: StatefulSets,
+        sets: StatefulSets,
         secrets: &Secrets,
         progress: ProgressCallback<'_>,
     ) -> Result<(), ClusterError> {
@@ -362,22 +330,16 @@ impl Job<'_> {
                 RequestStats::measure(&own_site, secrets_dir, self.setup.watch_duration).map(Ok)
             })
         };
-        let (baseline, mut replacements) = (measure()?, BTreeMap::<String, u32>::new());
-        loop {
-            // Only a healthy status names every leader. A primary that misses one check would be evicted like a standby.
-            let status = self.wait_until_site_is_healthy()?;
-            let Some(pod) = sets.next_to_replace(&status.leaders()) else {
-                return Ok(());
-            };
-            let (name, count) = (&pod.name, replacements.entry(pod.name.clone()).or_default());
-            *count += 1;
-            if *count > REPLACEMENTS_PER_POD_MAX {
-                return Err(ClusterError::Refused(format!(
-                    "{name} keeps starting with outdated files"
-                )));
-            }
+        let baseline = measure()?;
+        // Only a healthy status names every leader. A primary that misses one check would be evicted like a standby.
+        let observe = || self.wait_until_site_is_healthy().map(Some);
+        self.replace_in_turn(observe, |pod, status| {
+            let name = &pod.name;
             // A switchover has all servers available, unlike the failover that stopping the pod would cause.
-            if let Some(primary) = status.primary.filter(|primary| primary.0 == *name) {
+            if let Some(primary) = status
+                .and_then(|it| it.primary)
+                .filter(|primary| primary.0 == *name)
+            {
                 let patroni = PatroniClient::open(topology, secrets_dir, &secrets.patroni_rest)?;
                 patroni.switch_over(topology.host(&primary)?, progress)?;
                 // With its former password, the server cannot follow the new primary.
@@ -387,7 +349,7 @@ impl Job<'_> {
             }
             self.await_turn_of(name)?;
             progress(&format!("replacing {name}"));
-            self.api.evict(name, &pod.uid)?;
+            self.remove(pod)?;
             self.wait_until_healthy()?;
             let mut bad_periods = 0;
             while let Some(degradation) = measure()?.degradation_from(&baseline) {
@@ -398,8 +360,8 @@ impl Job<'_> {
                     )));
                 }
             }
-            sets = self.wait_until_healthy()?;
-        }
+            self.wait_until_healthy().map(drop)
+        })
     }
 
     fn activate_rules(&mut self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
@@ -425,6 +387,23 @@ impl Job<'_> {
         ));
         self.record.versions.rules = version;
         self.store()
+    }
+}
+
+impl Pods for Job<'_> {
+    fn timeout(&self) -> Duration {
+        self.setup.timeout
+    }
+
+    /// Fails at once if another release has taken over, because its job waits for this one.
+    fn list_sets(&self) -> Result<Result<StatefulSets, ClusterError>, ClusterError> {
+        let pods = self.api.list(PODS)?;
+        let sets = self.own_sets()?.map_err(ClusterError::Refused);
+        Ok(sets.map(|sets| StatefulSets::parse(&[sets, pods].concat()).expecting_files(&self.digests)))
+    }
+
+    fn remove(&self, pod: &Pod) -> Result<(), ClusterError> {
+        self.api.evict(&pod.name, &pod.uid)
     }
 }
 

@@ -58,8 +58,11 @@ pub fn share(topology_file: &Path, site: &str, replaces_member: bool) -> Result<
 /// The names of the global etcd's members that do not serve.
 pub fn members_down(topology: &Topology, secrets_dir: &Path) -> Result<Vec<String>, ClusterError> {
     let (checker, tls) = HealthChecker::open(topology, secrets_dir)?;
-    let is_down =
-        |host: &&Host| !checker.responds_ok(host, topology.ports.global_etcd_client, "/health", &tls);
+    let is_down = |host: &&Host| {
+        !checker
+            .endpoint(host, topology.ports.global_etcd_client, &tls)
+            .has_quorum()
+    };
     let down = topology.hosts_with(Role::GlobalEtcd).filter(is_down);
     Ok(down.map(|host| host.name.0.clone()).collect())
 }

@@ -4,7 +4,7 @@ use super::{
     CaseEvent, CaseStep, Compliance, ComplianceSetting, CountryAction, Freeze, LimitSubject, Period,
     ScreeningSettings, Stamp, accounting, customer_freeze_item, overdraft_item,
 };
-use access::Access;
+use access_state::Access;
 use ledger::ActorId;
 
 pub(crate) fn freeze_item(account: u128) -> String {

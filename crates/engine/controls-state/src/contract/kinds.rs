@@ -5,7 +5,7 @@ use crate::compliance::{ComplianceAction, ComplianceSetting};
 use crate::privacy::{PrivacyAction, PrivacySetting};
 use crate::recovery::RecoveryAction;
 use crate::{Action, Setting};
-use access::Change;
+use access_state::Change;
 
 impl From<&Change> for Kind {
     fn from(change: &Change) -> Self {

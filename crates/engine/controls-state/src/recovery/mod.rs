@@ -8,7 +8,7 @@ pub use command::{Gap, GapCause, PrivacyChange, Rebooking, RecoveryAction, Repla
 use crate::compliance::{ComplianceAction, pairs};
 use crate::privacy::Privacy;
 use crate::{CaseKind, Controls, Map, Refusal};
-use access::Access;
+use access_state::Access;
 use ledger::TimestampNs;
 use serde::{Deserialize, Serialize};
 

@@ -9,7 +9,7 @@ use journal_postgres::{
     ConnectOptions, Durability, Password, PostgresJournal, PostgresOptions, PostgresReader, migrate,
 };
 use ledger::{
-    AccountId, ActorId, Amount, Balances, Code, CommandBody, CreateTransferResult, Events, LedgerId, Outcome,
+    AccountId, ActorId, Amount, Balances, Code, CommandBody, CreateTransferResult, LedgerId, Outcome,
     TimestampNs, Transfer, TransferId, TransferReply,
 };
 use std::num::NonZeroU64;
@@ -207,10 +207,7 @@ fn request(first_id: u128, count: usize) -> (Command, Outcome) {
         transfers: vec![reply; count],
         ..Outcome::default()
     };
-    let body = CommandBody::CreateTransfers(Events {
-        events,
-        metadata: Vec::new(),
-    });
+    let body = CommandBody::CreateTransfers(fixtures::events(events));
     let actor = ActorId(9);
     (ledger::Command { actor, body }.into(), outcome)
 }

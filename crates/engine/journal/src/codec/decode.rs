@@ -8,7 +8,7 @@ use super::{
 };
 use crate::Entry;
 use crate::merkle::LeafBoundaries;
-use access::ChangeResult;
+use access_state::ChangeResult;
 use ledger::{
     Account, AccountFlags, AccountId, ActorId, Amount, Balances, CancelTransferResult, Code, CommandBody,
     CreateAccountResult, CreateTransferResult, DescribeLedgerResult, EVENTS_PER_REQUEST_MAX,
@@ -315,8 +315,8 @@ impl<'a> Reader<'a> {
             }
             kind::CONTROLS if self.body_version > BODY_VERSION_RECORDS => {
                 let (json, attachment) = (self.length_prefixed()?.to_vec(), self.length_prefixed()?);
-                let command =
-                    controls::Command::decode(&json, attachment).filter(|it| u128::from(it.actor) == actor);
+                let command = controls_state::Command::decode(&json, attachment)
+                    .filter(|it| u128::from(it.actor) == actor);
                 self.leaves.add_group(start, EVENTS_PER_GROUP);
                 return Ok(Entry {
                     timestamp,
@@ -466,9 +466,9 @@ impl<'a> Reader<'a> {
         &mut self,
         start: usize,
         actor: u128,
-    ) -> Result<(access::Command, ChangeResult), DecodeErrorKind> {
-        let command =
-            access::Command::decode(self.length_prefixed()?).ok_or(DecodeErrorKind::InvalidAccessCommand)?;
+    ) -> Result<(access_state::Command, ChangeResult), DecodeErrorKind> {
+        let command = access_state::Command::decode(self.length_prefixed()?)
+            .ok_or(DecodeErrorKind::InvalidAccessCommand)?;
         if u128::from(command.actor) != actor {
             return Err(DecodeErrorKind::InvalidAccessCommand);
         }

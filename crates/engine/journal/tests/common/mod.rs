@@ -1,17 +1,17 @@
 //! Shared test helpers: typical commands and in-memory journals.
 #![allow(dead_code, reason = "each test binary uses only some of the helpers")]
 
+use faulty_storage::FaultyStorage;
 use journal::{
     Block, Command, Draft, Head, Journal, JournalError, LocalJournal, LocalOptions, Recovered, ShardId, Term,
     WriterId,
 };
 use ledger::{
-    AccountId, ActorId, Amount, Balances, Code, CommandBody, CreateTransferResult, Events, Height, LedgerId,
-    Outcome, TimestampNs, Transfer, TransferId, TransferReply,
+    AccountId, ActorId, Amount, Balances, Code, CommandBody, CreateTransferResult, Height, LedgerId, Outcome,
+    TimestampNs, Transfer, TransferId, TransferReply,
 };
 use std::path::Path;
 use std::sync::Arc;
-use storage::faulty::FaultyStorage;
 use storage::{DataKey, KeyId, KeyRing, Storage};
 
 /// Segments so small that a few blocks fill one.
@@ -60,10 +60,7 @@ pub fn request(first_id: u128, count: usize) -> (Command, Outcome) {
         transfers: vec![reply; count],
         ..Outcome::default()
     };
-    let body = CommandBody::CreateTransfers(Events {
-        events,
-        metadata: Vec::new(),
-    });
+    let body = CommandBody::CreateTransfers(fixtures::events(events));
     let actor = ActorId(9);
     (ledger::Command { actor, body }.into(), outcome)
 }

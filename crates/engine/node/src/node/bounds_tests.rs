@@ -2,24 +2,16 @@
 
 use super::Node;
 use crate::{BackpressureLimits, NodeOptions, Request, RequestBody};
-use ledger::{Account, AccountId, ActorId, Code, Events, LedgerId};
+use ledger::{AccountId, ActorId};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// A request too large to be admitted while the index is behind.
 fn large_create_accounts_request() -> Request {
-    let account = |id| Account {
-        id: AccountId(id),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Account::default()
-    };
+    let account = fixtures::account;
     Request {
         actor: ActorId(0),
-        body: RequestBody::CreateAccounts(Events {
-            events: (7..5_007).map(account).collect(),
-            metadata: Vec::new(),
-        }),
+        body: RequestBody::CreateAccounts(fixtures::events((7..5_007).map(account).collect())),
         deadline: None,
     }
 }

@@ -3,7 +3,7 @@
 use super::Node;
 use crate::{Preconditions, Reply, Request, RequestBody, Screened, Share, SubmitError};
 use boxed_async::boxed;
-use controls::{Action, Content, Reason, Refusal};
+use controls_state::{Action, Content, Reason, Refusal};
 use ledger::{ActorId, CreateTransferResult};
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ fn final_refusal(error: SubmitError, is_released: bool) -> Result<&'static str, 
     match error {
         SubmitError::RefundRefused(refusal) => Ok(refusal.name()),
         SubmitError::NotAcrossShards(_) => Ok("not_across_shards"),
-        SubmitError::ApprovalRequired { .. } if is_released => Ok(controls::APPROVAL_REQUIRED),
+        SubmitError::ApprovalRequired { .. } if is_released => Ok(controls_state::APPROVAL_REQUIRED),
         SubmitError::AccessRevoked | SubmitError::ControlsRefused(_) | SubmitError::Invalid(_)
             if is_released =>
         {
@@ -71,7 +71,7 @@ impl Node {
                 refused.insert(name.to_owned(), events.events.len() as u32);
             }
         }
-        let executed = controls::Command::new(
+        let executed = controls_state::Command::new(
             0,
             Action::Executed {
                 proposal: id,

@@ -7,7 +7,7 @@ use super::feed::BlockSources;
 use crate::ReadError;
 use crate::query_threads::{read_blocks, run_query};
 use boxed_async::boxed;
-use controls::{Action, NewProposal, PaymentApproval};
+use controls_state::{Action, NewProposal, PaymentApproval};
 use journal::{Block, Entry, Results};
 use ledger::{
     ActorId, CommandBody, CreateTransferResult, EncryptedMetadata, Height, TimestampNs, Transfer,

@@ -6,7 +6,7 @@ use crate::{
     ScheduledTransferView, TransferRecord, TransferView, TrialBalance,
 };
 use boxed_async::boxed;
-use controls::compliance::{Counter, LimitSubject};
+use controls_state::compliance::{Counter, LimitSubject};
 use history::Filter;
 use ledger::{
     Account, AccountId, ActorId, Control, EncryptedMetadata, Events, LedgerDescription, LedgerId,

@@ -5,7 +5,7 @@ use super::queries::{check_id_count, log_history_error};
 use crate::reads::{Inspection, StateRead};
 use crate::{Clock as _, ReadError};
 use boxed_async::boxed;
-use controls::compliance::{Counter, LimitSubject};
+use controls_state::compliance::{Counter, LimitSubject};
 use ledger::{AccountId, ActorId, Archive, Control, Events, LedgerDescription, Transfer, TransferReply};
 use state::State;
 

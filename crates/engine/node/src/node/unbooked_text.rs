@@ -5,9 +5,8 @@
 use super::Node;
 use super::inventory::owners_of;
 use super::unbooked_index::UnbookedIndex;
-use crate::run_query;
-use crate::{ReadError, TransferRecord};
-use controls::Action;
+use crate::{ReadError, TransferRecord, run_query};
+use controls_state::Action;
 use journal::{Block, Entry, Results};
 use ledger::{
     AccountId, CommandBody, CreateTransferResult, EVENTS_PER_REQUEST_MAX, EncryptedMetadata, Events, Height,

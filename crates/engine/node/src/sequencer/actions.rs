@@ -15,7 +15,7 @@ pub(super) enum RequestAction {
     ActivateRules(u32),
     AcquireLocks(LockRequest),
     RenewLocks(u128),
-    CheckPaymentFile(ActorId, controls::Content),
+    CheckPaymentFile(ActorId, controls_state::Content),
 }
 
 pub(super) fn action_for(request: Request) -> RequestAction {
@@ -40,14 +40,17 @@ pub(super) fn action_for(request: Request) -> RequestAction {
         RequestBody::RenewImportLocks(holder) => return RequestAction::RenewLocks(holder),
         RequestBody::ChangeAccess(changes) => {
             let actor = actor_number;
-            return RequestAction::Command(Command::Access(access::Command { actor, changes }));
+            return RequestAction::Command(Command::Access(access_state::Command { actor, changes }));
         }
         RequestBody::Controls(command) => {
             let actor = actor_number;
-            return RequestAction::Command(Command::Controls(controls::Command { actor, ..*command }));
+            return RequestAction::Command(Command::Controls(controls_state::Command { actor, ..*command }));
         }
         RequestBody::CheckPaymentFile { sha256, events } => {
-            return RequestAction::CheckPaymentFile(actor, controls::Content::PaymentFile { sha256, events });
+            return RequestAction::CheckPaymentFile(
+                actor,
+                controls_state::Content::PaymentFile { sha256, events },
+            );
         }
     };
     RequestAction::Command(ledger::Command { actor, body }.into())

@@ -7,8 +7,8 @@ use crate::reads::DeferredReply;
 use crate::reply::ReplySender;
 use crate::{IdempotencyMarkers, NodeError, Preconditions, Reply, SubmitError};
 use aws_lc_rs::digest::{SHA256, digest};
-use controls::compliance::Finding;
-use controls::{Action, Content, Exception, GuardedCommand, NewProposal, REVIEWS_SINCE, Reason};
+use controls_state::compliance::Finding;
+use controls_state::{Action, Content, Exception, GuardedCommand, NewProposal, REVIEWS_SINCE, Reason};
 use ledger::{ActorId, Archive, EventMetadata, TimestampNs};
 use state::Command;
 
@@ -110,7 +110,7 @@ impl<A: Archive> Sequencer<A> {
         actor: u64,
         action: Action,
     ) -> Result<Option<SubmitError>, NodeError> {
-        let command = Command::Controls(controls::Command::new(actor, action));
+        let command = Command::Controls(controls_state::Command::new(actor, action));
         if let Some(refusal) = self.state.controls_refusal(now, &command) {
             return Ok(Some(SubmitError::ControlsRefused(refusal)));
         }
@@ -217,7 +217,7 @@ impl<A: Archive> Sequencer<A> {
     pub(super) fn apply_controls_command(
         &mut self,
         now: TimestampNs,
-        command: controls::Command,
+        command: controls_state::Command,
         hits: Vec<Finding>,
         reply: ReplySender,
     ) -> Result<(), NodeError> {

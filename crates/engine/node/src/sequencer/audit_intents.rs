@@ -4,7 +4,7 @@
 
 use super::Sequencer;
 use crate::NodeError;
-use controls::{AUDIT_INTENTS_SINCE, Action, IntentAction};
+use controls_state::{AUDIT_INTENTS_SINCE, Action, IntentAction};
 use ledger::{Archive, TimestampNs};
 use state::Command;
 
@@ -28,9 +28,9 @@ impl<A: Archive> Sequencer<A> {
             return Ok(());
         }
         let action = Action::AuditIntents(IntentAction::Record(self.open_block.height.0));
-        let command = controls::Command {
+        let command = controls_state::Command {
             attachment: self.audit_intents[..].into(),
-            ..controls::Command::new(0, action)
+            ..controls_state::Command::new(0, action)
         };
         self.audit_intents.clear();
         self.apply(now, Command::Controls(command)).map(drop)

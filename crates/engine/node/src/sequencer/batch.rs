@@ -3,8 +3,8 @@
 use crate::Reply;
 use crate::reads::DeferredReply;
 use crate::reply::{BlockTimes, ReplySender};
-use access::Access;
-use controls::Controls;
+use access_state::Access;
+use controls_state::Controls;
 use journal::Draft;
 use ledger::{Height, Outcome, RowNumber, TimestampNs};
 use records::Records;

@@ -11,7 +11,7 @@ pub(super) enum DedicatedEntry {
     /// Activates a rules version. The block must stay readable by binaries that lack that version.
     ActivateRules(u32),
     /// Commits to a statement. The customer receives the whole block, so it may hold nothing else.
-    Notarize(Box<controls::Command>),
+    Notarize(Box<controls_state::Command>),
 }
 
 impl<A: Archive> Sequencer<A> {

@@ -2,8 +2,8 @@
 
 use super::Sequencer;
 use crate::SubmitError;
-use controls::Refusal;
-use controls::privacy::{PROTECTION_SINCE, PrivacyRefusal};
+use controls_state::Refusal;
+use controls_state::privacy::{PROTECTION_SINCE, PrivacyRefusal};
 use ledger::{AccountId, Archive, TransferFlags};
 use state::Command;
 

@@ -3,7 +3,7 @@
 use super::waiting_writes::Place;
 use crate::SubmitError;
 use crate::reply::ReplySender;
-use controls::compliance::Finding;
+use controls_state::compliance::Finding;
 use ledger::{AccountId, ActorId, EventMetadata, Events, Transfer, TransferId, TransferReply};
 use shards::{Answer, AttemptId, Chain, Conditions, RequestId};
 use std::collections::{BTreeMap, HashSet, VecDeque};

@@ -11,7 +11,7 @@ use crate::idempotency::uses_id;
 use crate::reads::DeferredReply;
 use crate::replay::StepResult;
 use crate::{NodeError, Reply, SubmitError};
-use controls::compliance::{Finding, Target};
+use controls_state::compliance::{Finding, Target};
 use ledger::{AccountId, Archive, CommandBody, TimestampNs, Transfer, TransferFlags, TransferId};
 use shards::{AttemptId, Coverage, PART_MARKS_SINCE, Refusal, RequestId, transfer_chains};
 use state::Command;

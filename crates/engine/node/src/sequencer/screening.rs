@@ -4,9 +4,9 @@
 use super::Sequencer;
 use crate::preconditions::renewals;
 use crate::{NodeError, Screened, SubmitError, first_to_pay};
-use controls::compliance::{ComplianceAction, Finding, Target};
-use controls::contract::PersonalData;
-use controls::{Action, Content};
+use controls_state::compliance::{ComplianceAction, Finding, Target};
+use controls_state::contract::PersonalData;
+use controls_state::{Action, Content};
 use ledger::{AccountId, Archive, CommandBody, Events, TimestampNs, Transfer, TransferFlags, TransferId};
 use state::Command;
 
@@ -61,7 +61,7 @@ impl<A: Archive> Sequencer<A> {
             }
         }
         if !has_room {
-            let has_rules = self.state.rules_version() >= controls::REVIEWS_SINCE;
+            let has_rules = self.state.rules_version() >= controls_state::REVIEWS_SINCE;
             // A freeze needs its case, but a payment can be refused without one.
             if !hits.holders.is_empty() || !has_rules && !hits.payments.is_empty() {
                 return Ok(Err(SubmitError::ScreeningUnavailable));
@@ -82,7 +82,7 @@ impl<A: Archive> Sequencer<A> {
                 Some((events, matches!(command, Command::Refund(_))))
             }
             (
-                Command::Controls(controls::Command {
+                Command::Controls(controls_state::Command {
                     action: Action::Approve { proposal, .. },
                     ..
                 }),
@@ -135,7 +135,7 @@ impl<A: Archive> Sequencer<A> {
         if hits.is_empty() {
             return Ok(());
         }
-        let command = controls::Command::new(0, Action::Compliance(ComplianceAction::Record(hits)));
+        let command = controls_state::Command::new(0, Action::Compliance(ComplianceAction::Record(hits)));
         self.apply(now, Command::Controls(command)).map(drop)
     }
 

@@ -9,8 +9,8 @@ use connect::Tls;
 use connect::http::HttpRequest;
 use incidents::{Event, Incident, Records, Severity};
 use jiff::{SignedDuration, Timestamp};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use serde_json::{Value, json};
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::sync::Arc;
 use topology::MonitoringAccess;
 

@@ -6,8 +6,8 @@ use crate::failure_log::FailureLog;
 use anyhow::Result;
 use connect::Tls;
 use connect::http::HttpRequest;
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use serde::{Deserialize, Serialize};
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::sync::Arc;
 use std::time::Duration;
 

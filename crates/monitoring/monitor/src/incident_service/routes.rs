@@ -12,8 +12,8 @@ use axum::{Json, Router};
 use connect::tls::PeerCertificate;
 use incidents::{Event, MaintenanceRequest, OpenRequest, Records, Refusal, Requester, StepRequest};
 use jiff::Timestamp;
+use runtime::tasks::lock;
 use serde::{Deserialize, Serialize};
-use service::tasks::lock;
 use std::sync::Arc;
 
 const BODY_BYTES_MAX: usize = 64 << 10;

@@ -9,7 +9,7 @@ use incidents::status_page::{DAYS, Day, StatusPage};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
-use service::tasks::{BackgroundTask, NextRun, Shutdown, lock};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown, lock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -8,7 +8,7 @@ use crate::prometheus::{Labels, PrometheusClient, fill_labels};
 use anyhow::Result;
 use incidents::{Alert, Category, Event, Fact, FailoverReport, Incident};
 use jiff::{SignedDuration, Timestamp};
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;

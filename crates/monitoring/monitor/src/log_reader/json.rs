@@ -79,7 +79,9 @@ fn log_line(record: &Record) -> LogLine {
         })
     };
     let took_ms = request_duration_ms(record).filter(|_| is_request_report(record));
-    let stages = api::stage_names().filter(|_| took_ms.is_some()).filter_map(stage);
+    let stages = api_types::stages::stage_names()
+        .filter(|_| took_ms.is_some())
+        .filter_map(stage);
     let fields = record.extra.iter().filter(|(name, _)| *name != "trace.id");
     let fields = fields.map(|(name, value)| {
         let text = match value {

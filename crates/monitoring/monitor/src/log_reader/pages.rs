@@ -195,7 +195,7 @@ fn stage_breakdown(record: &Record) -> Markup {
         }
         table {
             tr { th { "Stage" } th { "Duration" } th {} }
-            @for stage in api::stage_names() {
+            @for stage in api_types::stages::stage_names() {
                 @if let Some(ms) = stage_ms(stage) {
                     tr {
                         td { (stage) }

@@ -10,7 +10,7 @@ use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::values::{Id, List, MinorUnits, ShortText, Timestamp};
-use auth::{Permission, TrialAccount, TrialRequest};
+use gateway::{Permission, TrialAccount, TrialRequest};
 use policy::Flags;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -150,6 +150,7 @@ async fn explain_policy(
     let names = (body.name.0.as_str(), body.operation.0.as_str());
     let explanation = state
         .gateway
+        .users
         .explain_policy(call.auth_request(), names, trial, body.policies)
         .await?;
     json_response(&PolicyExplanation {

@@ -7,7 +7,7 @@ pub(crate) mod explain;
 pub(crate) mod requests;
 pub(crate) mod review;
 
-use access::{Access, Actor, ActorKind, Key};
+use access_state::{Access, Actor, ActorKind, Key};
 use api::operations::RequiredNode::{AnyNode, Writer};
 use api::operations::{Operation, RequiredShard, RestBinding, SMALL_BODY_BYTES_MAX};
 use api::rest::endpoint::Endpoint;
@@ -17,8 +17,8 @@ use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::values::Uint64;
-use auth::action::SpecialCredential;
-use auth::{AuthError, IssuedKey, Permission, issuer_name_of, login};
+use gateway::action::SpecialCredential;
+use gateway::{AuthError, IssuedKey, Permission, issuer_name_of, login};
 use node::SystemClock;
 use requests::{ChangeActor, CreateActor, CreateKey, EndKey, OpenAccess, RecoverAccess, SetPolicies};
 use schemars::JsonSchema;
@@ -89,6 +89,7 @@ async fn bootstrap(state: ApiState, call: Call, mut input: Input<OpenAccess>) ->
     issued_key_response(
         state
             .gateway
+            .users
             .bootstrap_access(call.auth_request(), body.parse()?.into())
             .await?,
     )
@@ -99,6 +100,7 @@ async fn recover(state: ApiState, call: Call, mut input: Input<RecoverAccess>) -
     issued_key_response(
         state
             .gateway
+            .users
             .recover_access(call.auth_request(), body.parse()?.into())
             .await?,
     )
@@ -109,6 +111,7 @@ async fn create_key(state: ApiState, call: Call, mut input: Input<CreateKey>) ->
     issued_key_response(
         state
             .gateway
+            .users
             .create_key(call.auth_request(), body.parse()?.into())
             .await?,
     )
@@ -134,7 +137,7 @@ pub(crate) struct GivenInvitation {
 async fn invite_actor(state: ApiState, call: Call, input: Input) -> RestResult<GivenInvitation> {
     let name = input.path_value;
     params::parse_query(input.uri.query(), &[])?;
-    let issued = state.gateway.invite(call.auth_request(), name).await?;
+    let issued = state.gateway.users.invite(call.auth_request(), name).await?;
     json_response(&GivenInvitation {
         id: issued.id,
         key: issued.secret,
@@ -178,6 +181,7 @@ async fn revoke_key(state: ApiState, call: Call, mut input: Input<EndKey>) -> Re
     done_response(
         state
             .gateway
+            .users
             .revoke_key(call.auth_request(), id, body.parse()?.time_ns())
             .await,
     )
@@ -192,6 +196,7 @@ async fn create_actor(
     done_response(
         state
             .gateway
+            .users
             .add_user(call.auth_request(), body.parse()?.into())
             .await,
     )
@@ -207,6 +212,7 @@ async fn change_actor(
     done_response_with_warnings(
         state
             .gateway
+            .users
             .change_user(call.auth_request(), &input.path_value, change)
             .await?,
     )
@@ -221,6 +227,7 @@ async fn set_policies(
     reserve_for_policies(&update.policies).await?;
     let set = state
         .gateway
+        .users
         .set_policies(call.auth_request(), update.policies, update.instead_of);
     let warnings = api::service::memory::before_changes(async { Ok(set.await?) }).await?;
     done_response_with_warnings(warnings)
@@ -413,7 +420,7 @@ async fn get_policies(state: ApiState, _: Call, input: Input) -> RestResult<Poli
     json_response(&PoliciesInForce {
         policies: access.policies(),
         roles: policy::ROLES,
-        warnings: state.gateway.policy_warnings(&access),
+        warnings: state.gateway.users.policy_warnings(&access),
     })
 }
 

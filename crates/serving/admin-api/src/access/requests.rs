@@ -1,9 +1,9 @@
 //! The request bodies of access control operations. Type names and doc comments are published in the OpenAPI
 //! specification.
 
-use access::ActorKind;
+use access_state::ActorKind;
 use api_types::values::{List, Map, Name, ShortText, Subject, Timestamp, Uint64};
-use auth::{Bootstrap, NewKey, NewUser, Recovery, UserChange};
+use gateway::{Bootstrap, NewKey, NewUser, Recovery, UserChange};
 use ledger::TimestampNs;
 use schemars::JsonSchema;
 use serde::Deserialize;

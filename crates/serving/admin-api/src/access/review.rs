@@ -1,6 +1,6 @@
 //! The periodic review of who may do what, and the status of the data keys.
 
-use access::{ADMINISTRATOR, Access, Actor, ActorKind};
+use access_state::{ADMINISTRATOR, Access, Actor, ActorKind};
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RequiredShard, RestBinding};
 use api::rest::endpoint::Endpoint;
@@ -11,9 +11,9 @@ use api::service::call::Call;
 use api::service::role_conflicts::role_conflicts;
 use api::service::state::ApiState;
 use api_types::values::Uint64;
-use auth::Permission;
-use auth::login::factor_type;
-use controls::Controls;
+use controls_state::Controls;
+use gateway::Permission;
+use gateway::login::factor_type;
 use node::SystemClock;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -105,7 +105,7 @@ fn findings(
 async fn review_access(state: ApiState, call: Call, input: Input) -> RestResult<AccessReview> {
     params::parse_query(input.uri.query(), &[])?;
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let (now, mut users) = (SystemClock::wall_clock_now(), Vec::new());
@@ -118,7 +118,7 @@ async fn review_access(state: ApiState, call: Call, input: Input) -> RestResult<
             kind: user.kind,
             disabled: user.is_disabled,
             roles: user.roles.clone(),
-            permissions: state.gateway.permissions_of(&access, user, &call.caller),
+            permissions: state.gateway.users.permissions_of(&access, user, &call.caller),
             credentials: user
                 .credentials
                 .keys()

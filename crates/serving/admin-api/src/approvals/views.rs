@@ -5,9 +5,9 @@ use api::error::ApiError;
 use api::service::state::ApiState;
 use api_types::approvals::{ProposalList, ProposedChange, ProposedTotal, ProposedTransfer, StoredProposal};
 use api_types::values::{Decimal, Uint64};
-use auth::VisibleProposal;
-use controls::accounting_dates::{is_closing_entry, stated_second};
-use controls::{Content, Difference, ProposalStatus, Reason};
+use controls_state::accounting_dates::{is_closing_entry, stated_second};
+use controls_state::{Content, Difference, ProposalStatus, Reason};
+use gateway::VisibleProposal;
 use ledger::Transfer;
 use serde_json::Value;
 
@@ -44,7 +44,7 @@ fn proposal_summary(state: &ApiState, visible: &VisibleProposal) -> StoredPropos
         visible.status == ProposalStatus::Pending || proposal.is_payable(state.gateway.ledger_time());
     StoredProposal {
         id: Uint64(proposal.id),
-        status: visible.status.name().to_owned(),
+        status: visible.status,
         kind: kind.to_owned(),
         reason: match proposal.request.reason {
             _ if !visible.shows_reason => "review",
@@ -99,6 +99,7 @@ pub(super) fn proposal_with_content(
     view.changes = visible.effects.iter().map(change).collect();
     let transfers = state
         .gateway
+        .controls
         .proposed_transfers(visible, offset..offset + TRANSFERS_PER_PAGE)?;
     let are_refunds = matches!(
         visible.proposal.request.content,

@@ -2,7 +2,7 @@
 
 use crate::compliance::screening::{list_edition, sanctions_hit};
 use crate::shared::{invalid_field, user_name, wait_for_follow_up};
-use access::Access;
+use access_state::Access;
 use api::error::ApiError;
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
@@ -18,9 +18,9 @@ use api_types::compliance::cases::{
     TakeCaseStep,
 };
 use api_types::values::{CaseNote, Decimal, ShortText, Uint64};
-use auth::Permission;
-use compliance::{Evidence, Service};
-use controls::compliance::{CaseEvent, CaseStatus, CaseStep, ComplianceCase};
+use compliance_jobs::{Evidence, Service};
+use controls_state::compliance::{CaseEvent, CaseStatus, CaseStep, ComplianceCase};
+use gateway::Permission;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TransferId};
 use serde_json::{Value, json};
 use std::borrow::Cow;
@@ -125,9 +125,9 @@ fn history_item(
 }
 
 async fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, ApiError> {
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let stored = controls.compliance().case(id);
@@ -182,9 +182,9 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<Complianc
         count_parameter("limit", limit, PAGE_LIMITS)? as usize,
     );
     let before = before.map_or(Ok(u64::MAX), |text| params::uint64("before", Some(text)))?;
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let assignee = assignee.map(|name| {
@@ -223,11 +223,11 @@ async fn step(state: ApiState, call: Call, mut input: Input<TakeCaseStep>) -> Re
     let body = input.read(&state, &call).await?;
     let (case, gateway) = (params::uint64("id", Some(&input.path_value))?, &state.gateway);
     let TakeCaseStep { step, assignee, note } = body.parse()?;
-    let service = gateway.compliance_service(call.auth_request())?;
+    let service = gateway.controls.compliance_service(call.auth_request())?;
     let step = match (step.as_str(), assignee) {
         ("assign", Some(ShortText(name))) => {
             let user = gateway.access().actor_by_name(&name).cloned();
-            let user = user.filter(|user| gateway.could_perform(user, call.auth_request()));
+            let user = user.filter(|user| gateway.controls.could_perform(user, call.auth_request()));
             let user = user.ok_or_else(|| {
                 invalid_field("assignee", "must be a user who may work on compliance cases")
             })?;
@@ -250,7 +250,7 @@ async fn step(state: ApiState, call: Call, mut input: Input<TakeCaseStep>) -> Re
     if note.is_none() && !matches!(step, CaseStep::Assign(_)) {
         return Err(invalid_field("note", "is missing"));
     }
-    let controls = gateway.controls(call.auth_request())?;
+    let controls = gateway.controls.controls(call.auth_request())?;
     let stored = controls
         .compliance()
         .case(case)
@@ -259,6 +259,7 @@ async fn step(state: ApiState, call: Call, mut input: Input<TakeCaseStep>) -> Re
         .try_for_each(|CaseNote(note)| gateway.check_for_card_number("note", note))?;
     let note = note.map(|CaseNote(note)| service.encrypt(&stored, note.as_bytes()));
     gateway
+        .controls
         .take_case_step(call.auth_request(), case, step, note)
         .await?;
     if step == CaseStep::Confirm {
@@ -278,26 +279,28 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
         let distinct: BTreeSet<u128> = case.observations.iter().flat_map(of).map(|id| id.0).collect();
         distinct.into_iter().collect()
     };
-    let as_operation = |name| auth::Request {
+    let as_operation = |name| gateway::Request {
         action: state.operations.action_named(name),
         ..call.auth_request()
     };
     let (mut accounts, mut transfers) = (Vec::<Value>::new(), Vec::<Value>::new());
     for ids in ids(|it| &it.account_ids).chunks(EVENTS_PER_REQUEST_MAX) {
-        let found = gateway.lookup_accounts(
+        let found = gateway.reads.lookup_accounts(
             as_operation("lookupAccounts"),
             ids.iter().copied().map(AccountId).collect(),
         );
-        for account in gateway.with_labels(found.await?)?.into_inner().items {
+        for account in gateway.reads.with_labels(found.await?)?.into_inner().items {
             accounts.push(json!(views::account(account)?));
         }
     }
     for ids in ids(|it| &it.transfer_ids).chunks(EVENTS_PER_REQUEST_MAX) {
-        let found = gateway.lookup_transfers(
+        let found = gateway.reads.lookup_transfers(
             as_operation("lookupTransfers"),
             ids.iter().copied().map(TransferId).collect(),
         );
-        let found = gateway.with_payment_facts(as_operation("lookupTransfers"), found.await?);
+        let found = gateway
+            .reads
+            .with_payment_facts(as_operation("lookupTransfers"), found.await?);
         for transfer in found.await?.into_inner().items {
             transfers.push(json!(views::transfer(transfer)?));
         }

@@ -2,7 +2,7 @@
 
 use super::cases::{PAGE_LIMITS, account_number, evidence};
 use crate::shared::{user_name, wait_for_follow_up};
-use access::Access;
+use access_state::Access;
 use api::error::ApiError;
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
@@ -14,9 +14,9 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::compliance::cases::{Clearance, ClearanceList, RevokeClearance};
 use api_types::values::{Decimal, Uint64};
-use auth::Permission;
-use compliance::Service;
-use controls::compliance::{Compliance, ComplianceAction};
+use compliance_jobs::Service;
+use controls_state::compliance::{Compliance, ComplianceAction};
+use gateway::Permission;
 use std::collections::BTreeSet;
 
 #[rustfmt::skip]
@@ -59,9 +59,9 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<Clearance
     let [before, limit] = params::given(&values);
     let limit = count_parameter("limit", limit, PAGE_LIMITS)? as usize;
     let before = before.map_or(Ok(u64::MAX), |text| params::uint64("before", Some(text)))?;
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let mut ids = controls.compliance().clearances();
@@ -81,13 +81,14 @@ async fn revoke(state: ApiState, call: Call, mut input: Input<RevokeClearance>) 
     let body = input.read(&state, &call).await?;
     let (case, gateway) = (params::uint64("id", Some(&input.path_value))?, &state.gateway);
     let reason = body.parse()?.reason.0;
-    let service = gateway.compliance_service(call.auth_request())?;
+    let service = gateway.controls.compliance_service(call.auth_request())?;
     let action = ComplianceAction::RevokeClearance { case, reason };
     gateway
+        .controls
         .record_compliance(call.auth_request(), action, Vec::new())
         .await?;
     wait_for_follow_up(&call, service.wait_until(|it| !it.screening().is_rescreen_due())).await;
-    let controls = gateway.controls(call.auth_request())?;
+    let controls = gateway.controls.controls(call.auth_request())?;
     json_response(&clearance(
         service,
         &gateway.access(),

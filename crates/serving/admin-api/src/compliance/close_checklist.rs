@@ -7,9 +7,9 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::compliance::periods::{CloseChecklist, CodeFigures};
 use api_types::values::{Decimal, Uint64};
-use compliance::{CodeTotals, DatedFigures};
-use controls::compliance::{ChartEntry, ComplianceSetting};
-use controls::{Content, Setting};
+use compliance_jobs::{CodeTotals, DatedFigures};
+use controls_state::compliance::{ChartEntry, ComplianceSetting};
+use controls_state::{Content, Setting};
 use ledger::{AccountId, TimestampNs};
 use node::SystemClock;
 use std::collections::BTreeSet;
@@ -41,10 +41,10 @@ pub(super) async fn figures_before(
     call: &Call,
     cutoff: u64,
 ) -> Result<DatedFigures, ApiError> {
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     within(
         call,
-        service.figures_before(state.gateway.accounting_calendar()?, cutoff),
+        service.figures_before(state.gateway.reads.accounting_calendar()?, cutoff),
     )
     .await
 }
@@ -55,7 +55,7 @@ pub(super) async fn require_closable(
     call: &Call,
     cutoff: u64,
 ) -> Result<Option<String>, ApiError> {
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     let chart = controls.compliance().chart();
     if chart.is_empty() && controls.approval().is_none() || cutoff <= controls.compliance().closed_before() {
         return Ok(None);
@@ -93,8 +93,8 @@ pub(crate) async fn require_unchanged(
 
 pub(super) async fn read(state: &ApiState, call: &Call, cutoff: u64) -> Result<CloseChecklist, ApiError> {
     let (gateway, request) = (&state.gateway, call.auth_request());
-    let service = gateway.compliance_service(request)?;
-    let calendar = gateway.accounting_calendar()?;
+    let service = gateway.controls.compliance_service(request)?;
+    let calendar = gateway.reads.accounting_calendar()?;
     let (controls, compliance, end) = (
         calendar.controls(),
         calendar.compliance(),
@@ -111,7 +111,7 @@ pub(super) async fn read(state: &ApiState, call: &Call, cutoff: u64) -> Result<C
     }
     let mut currencies_without_rate = BTreeSet::new();
     if let Some(into) = &compliance.accounting_at(end.0).reporting_currency {
-        for ledger in gateway.ledgers(request).await?.into_inner() {
+        for ledger in gateway.reads.ledgers(request).await?.into_inner() {
             let has_entries = figures.ledgers.contains_key(&ledger.ledger.0);
             if has_entries && ledger.currency.is_empty() && ledger.name.is_empty() {
                 currencies_without_rate.insert(format!("ledger {}", ledger.ledger.0));

@@ -1,7 +1,7 @@
 //! Handlers for customers and their freezes.
 
 use crate::shared::{page, user_name};
-use access::Access;
+use access_state::Access;
 use api::error::ApiError;
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
@@ -14,8 +14,8 @@ use api::service::state::ApiState;
 use api_types::compliance::customers::{Customer, CustomerSettings, FrozenCustomerList};
 use api_types::compliance::freezes::ChangeFreeze;
 use api_types::values::{Decimal, Uint64};
-use auth::Permission;
-use controls::compliance::{ComplianceCase, ComplianceSetting, Freeze};
+use controls_state::compliance::{ComplianceCase, ComplianceSetting, Freeze};
+use gateway::Permission;
 use ledger::EVENTS_PER_REQUEST_MAX;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -86,7 +86,7 @@ fn customer_view(
 }
 
 async fn read_customer(state: &ApiState, call: &Call, owner: u128) -> Result<Customer, ApiError> {
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let found = timeout(SHARD_WAIT_MAX, service.accounts_of_customer(owner)).await;
     let accounts: Option<Vec<u128>> = found
         .ok()
@@ -94,7 +94,7 @@ async fn read_customer(state: &ApiState, call: &Call, owner: u128) -> Result<Cus
         .map(|all| all.iter().map(|it| it.id.0).collect());
     call.auth_request()
         .note_revealed_accounts(accounts.iter().flatten().copied());
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     let freeze = controls.compliance().customer_freeze(owner);
     if let (Some(_), Some(accounts)) = (freeze, &accounts) {
         // Other shards enforce a new freeze before this one can list their accounts as frozen.
@@ -123,7 +123,7 @@ pub(super) async fn of_case(
     call: &Call,
     case: &ComplianceCase,
 ) -> Result<Vec<Customer>, ApiError> {
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let owners = timeout(SHARD_WAIT_MAX, service.customers_of_case(case)).await;
     let mut customers = Vec::new();
     for owner in owners.ok().and_then(Result::ok).unwrap_or_default() {
@@ -135,6 +135,7 @@ pub(super) async fn of_case(
 fn settings(state: &ApiState, call: &Call) -> Result<CustomerSettings, ApiError> {
     let enabled = state
         .gateway
+        .controls
         .controls(call.auth_request())?
         .compliance()
         .owners_are_customers();
@@ -155,7 +156,11 @@ async fn set_settings(
     state.gateway.require_all_books(call.auth_request())?;
     if enabled != settings(&state, &call)?.enabled {
         let setting = ComplianceSetting::OwnersAreCustomers(enabled);
-        state.gateway.set_compliance(call.auth_request(), setting).await?;
+        state
+            .gateway
+            .controls
+            .set_compliance(call.auth_request(), setting)
+            .await?;
     }
     json_response(&CustomerSettings { enabled })
 }
@@ -164,7 +169,7 @@ async fn list_frozen(state: ApiState, call: Call, input: Input) -> RestResult<Fr
     let [offset] = params::parse_query(input.uri.query(), &["offset"])?;
     state.gateway.require_all_books(call.auth_request())?;
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let mut accounts = BTreeMap::<Option<u128>, Vec<u128>>::new();
@@ -203,6 +208,7 @@ async fn freeze(state: ApiState, call: Call, mut input: Input<ChangeFreeze>) -> 
     let owner = existing_customer(&state, &call, &input.path_value).await?.owner.0;
     state
         .gateway
+        .controls
         .freeze_customer(call.auth_request(), owner, reason)
         .await?;
     json_response(&read_customer(&state, &call, owner).await?)
@@ -214,7 +220,11 @@ async fn unfreeze(state: ApiState, call: Call, mut input: Input<ChangeFreeze>) -
     let owner = customer.owner.0;
     if customer.frozen {
         let setting = ComplianceSetting::UnfreezeCustomer { owner, reason };
-        state.gateway.set_compliance(call.auth_request(), setting).await?;
+        state
+            .gateway
+            .controls
+            .set_compliance(call.auth_request(), setting)
+            .await?;
     }
     json_response(&read_customer(&state, &call, owner).await?)
 }

@@ -1,7 +1,7 @@
 //! Handlers for frozen accounts.
 
 use crate::shared::{invalid_field, page, user_name};
-use access::Access;
+use access_state::Access;
 use api::error::ApiError;
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
@@ -13,8 +13,8 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList, FreezeOrder};
 use api_types::values::{Decimal, Uint64};
-use auth::Permission;
-use controls::compliance::{ComplianceAction, ComplianceSetting, Freeze, Stamp};
+use controls_state::compliance::{ComplianceAction, ComplianceSetting, Freeze, Stamp};
+use gateway::Permission;
 use ledger::AccountId;
 
 #[rustfmt::skip]
@@ -82,9 +82,9 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<FreezeLis
     let account = account
         .map(|id| params::parse_id("account_id", &id))
         .transpose()?;
-    state.gateway.compliance_service(call.auth_request())?;
+    state.gateway.controls.compliance_service(call.auth_request())?;
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let matching = controls
@@ -124,6 +124,7 @@ async fn freeze(state: ApiState, call: Call, input: Input<ChangeFreeze>) -> Rest
     };
     state
         .gateway
+        .controls
         .record_compliance(call.auth_request(), action, Vec::new())
         .await?;
     respond(&state, &call, account)
@@ -149,6 +150,7 @@ async fn unfreeze(state: ApiState, call: Call, input: Input<ChangeFreeze>) -> Re
         (None, None)
             if state
                 .gateway
+                .controls
                 .controls(request)?
                 .compliance()
                 .freeze(account)
@@ -158,7 +160,7 @@ async fn unfreeze(state: ApiState, call: Call, input: Input<ChangeFreeze>) -> Re
         }
         (None, None) => ComplianceSetting::Unfreeze { account, reason },
     };
-    state.gateway.set_compliance(request, setting).await?;
+    state.gateway.controls.set_compliance(request, setting).await?;
     respond(&state, &call, account)
 }
 
@@ -173,6 +175,7 @@ async fn read_change(
     let change = body.parse()?;
     state
         .gateway
+        .controls
         .compliance_account(call.auth_request(), AccountId(account))
         .await?;
     Ok((account, change))
@@ -180,7 +183,7 @@ async fn read_change(
 
 fn respond(state: &ApiState, call: &Call, account: u128) -> RestResult<AccountFreeze> {
     let gateway = &state.gateway;
-    let controls = gateway.controls(call.auth_request())?;
+    let controls = gateway.controls.controls(call.auth_request())?;
     json_response(&account_freeze(
         &gateway.access(),
         account,

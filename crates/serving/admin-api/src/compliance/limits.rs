@@ -12,8 +12,8 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::compliance::limits::{LimitFigures, LimitInForce, LimitList, LimitOwner, SetLimit};
 use api_types::values::{Decimal, Id, ShortText};
-use auth::Permission;
-use controls::compliance::{Caps, LimitSubject};
+use controls_state::compliance::{Caps, LimitSubject};
+use gateway::Permission;
 use ledger::AccountId;
 
 #[rustfmt::skip]
@@ -50,12 +50,13 @@ async fn resolve_owner(
     call: &Call,
     prefix: &str,
 ) -> Result<(u32, LimitSubject), ApiError> {
-    state.gateway.compliance_service(call.auth_request())?;
+    state.gateway.controls.compliance_service(call.auth_request())?;
     let invalid = |name: &str, detail: &str| invalid_field(&format!("{prefix}{name}"), detail);
     let subject = match (owner.account_id, owner.user, owner.every.as_deref()) {
         (Some(Id(id)), None, None) => {
             let ledger = state
                 .gateway
+                .controls
                 .compliance_account(call.auth_request(), AccountId(id))
                 .await?
                 .ledger
@@ -91,10 +92,14 @@ async fn respond(
 ) -> RestResult<LimitList> {
     let subjects = rows.iter().map(|(ledger, shown, _)| (*ledger, *shown)).collect();
     let (usage, access) = (
-        state.gateway.limit_usage(call.auth_request(), subjects).await?,
+        state
+            .gateway
+            .controls
+            .limit_usage(call.auth_request(), subjects)
+            .await?,
         state.gateway.access(),
     );
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     let calendar = controls.compliance().calendar();
     let limits = rows
         .into_iter()
@@ -142,7 +147,7 @@ async fn respond_with_applicable(
     call: &Call,
     subjects: Vec<(u32, LimitSubject)>,
 ) -> RestResult<LimitList> {
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     let rows = subjects.into_iter().filter_map(|(ledger, subject)| {
         let (owner, caps) = controls.compliance().limit_for(ledger, subject)?;
         Some((ledger, subject, (owner, *caps)))
@@ -152,8 +157,8 @@ async fn respond_with_applicable(
 
 async fn list(state: ApiState, call: Call, input: Input) -> RestResult<LimitList> {
     let values = params::parse_query(input.uri.query(), &["account_id", "user", "offset"])?;
-    state.gateway.compliance_service(call.auth_request())?;
-    let controls = state.gateway.controls(call.auth_request())?;
+    state.gateway.controls.compliance_service(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     let limits = controls.compliance().limits();
     let subjects = match params::given(&values) {
         [None, None, offset] => {
@@ -165,7 +170,11 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<LimitList
         }
         [Some(id), None, _] => {
             let id = AccountId(params::parse_id("account_id", id)?);
-            let account = state.gateway.compliance_account(call.auth_request(), id).await?;
+            let account = state
+                .gateway
+                .controls
+                .compliance_account(call.auth_request(), id)
+                .await?;
             vec![(account.ledger.0, LimitSubject::Account(id.0))]
         }
         [None, Some(name), _] => {
@@ -223,6 +232,7 @@ async fn change(
 ) -> RestResult<LimitList> {
     state
         .gateway
+        .controls
         .set_limit(call.auth_request(), ledger, subject, caps)
         .await?;
     respond_with_applicable(state, call, vec![(ledger, subject)]).await

@@ -12,8 +12,8 @@ use api::rest::reply::{RestResult, Untyped, json_response, large_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::compliance::monitoring::{MonitoringStatus, RunBacktest, SetMonitoring};
-use auth::Permission;
-use controls::compliance::ComplianceSetting;
+use controls_state::compliance::ComplianceSetting;
+use gateway::Permission;
 use serde_json::{Value, json};
 
 /// An earlier node cannot read rules with `sum` or `cycle.min_amount`, and would stop monitoring.
@@ -41,6 +41,7 @@ fn resolve(state: &ApiState, call: &Call, given: Option<Rules>) -> Result<Rules,
     let in_force = || {
         state
             .gateway
+            .controls
             .compliance_service(call.auth_request())?
             .monitoring_rules()
             .map_err(ApiError::from)
@@ -62,6 +63,7 @@ fn resolve(state: &ApiState, call: &Call, given: Option<Rules>) -> Result<Rules,
 fn status(state: &ApiState, call: &Call) -> RestResult<MonitoringStatus> {
     let in_force = state
         .gateway
+        .controls
         .compliance_service(call.auth_request())?
         .monitoring_rules()?;
     json_response(&MonitoringStatus {
@@ -80,7 +82,7 @@ async fn get(state: ApiState, call: Call, input: Input) -> RestResult<Monitoring
 
 async fn set(state: ApiState, call: Call, mut input: Input<SetMonitoring>) -> RestResult<MonitoringStatus> {
     let body = input.read(&state, &call).await?;
-    state.gateway.compliance_service(call.auth_request())?;
+    state.gateway.controls.compliance_service(call.auth_request())?;
     let SetMonitoring { enabled, rules } = body.parse()?;
     let rules = resolve(&state, &call, rules)?;
     if enabled && !state.gateway.all_nodes_have_rules(SUMS_SINCE) {
@@ -99,7 +101,11 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetMonitoring>) -> Re
     }
     let json = serde_json::to_string(&rules).or(Err(ApiError::Internal))?;
     let setting = ComplianceSetting::Monitoring(enabled.then_some(json));
-    state.gateway.set_compliance(call.auth_request(), setting).await?;
+    state
+        .gateway
+        .controls
+        .set_compliance(call.auth_request(), setting)
+        .await?;
     status(&state, &call)
 }
 
@@ -110,16 +116,17 @@ pub(super) async fn later_transfers(
     case: u64,
 ) -> Result<(Vec<Value>, bool), ApiError> {
     let gateway = &state.gateway;
-    let service = gateway.compliance_service(call.auth_request())?;
+    let service = gateway.controls.compliance_service(call.auth_request())?;
     let (ids, has_more) = within(call, service.uncited_payments(case)).await?;
     let mut transfers = Vec::new();
     if !ids.is_empty() {
-        let request = auth::Request {
+        let request = gateway::Request {
             action: state.operations.action_named("lookupTransfers"),
             ..call.auth_request()
         };
-        let found = gateway.lookup_transfers(request, ids).await?;
+        let found = gateway.reads.lookup_transfers(request, ids).await?;
         for transfer in gateway
+            .reads
             .with_payment_facts(request, found)
             .await?
             .into_inner()
@@ -133,7 +140,7 @@ pub(super) async fn later_transfers(
 
 async fn backtest(state: ApiState, call: Call, mut input: Input<RunBacktest>) -> RestResult<Untyped> {
     let body = input.read(&state, &call).await?;
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let RunBacktest { rules, from, to } = body.parse()?;
     let bounds = [from.as_deref(), to.as_deref()];
     let period = parse_period(&state, bounds, None, |error| {

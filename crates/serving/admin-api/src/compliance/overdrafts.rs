@@ -11,8 +11,8 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::compliance::overdrafts::{AccountOverdraft, SetOverdraft};
 use api_types::values::Decimal;
-use auth::Permission;
-use controls::compliance::{ComplianceAction, ComplianceSetting};
+use controls_state::compliance::{ComplianceAction, ComplianceSetting};
+use gateway::Permission;
 use ledger::{AccountFlags, AccountId};
 
 #[rustfmt::skip]
@@ -32,6 +32,7 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetOverdraft>) -> Res
     let limit = body.parse()?.limit.0;
     let (gateway, request) = (&state.gateway, call.auth_request());
     let flags = gateway
+        .controls
         .compliance_account(request, AccountId(account))
         .await?
         .flags;
@@ -41,16 +42,21 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetOverdraft>) -> Res
     }
     let current_limit = || {
         gateway
+            .controls
             .controls(request)
             .map(|it| it.compliance().overdraft(account).limit)
     };
     if limit > current_limit()? {
         gateway
+            .controls
             .set_compliance(request, ComplianceSetting::Overdraft { account, limit })
             .await?;
     } else {
         let action = ComplianceAction::LowerOverdraft { account, limit };
-        gateway.record_compliance(request, action, Vec::new()).await?;
+        gateway
+            .controls
+            .record_compliance(request, action, Vec::new())
+            .await?;
     }
     json_response(&AccountOverdraft {
         account_id: Decimal(account),

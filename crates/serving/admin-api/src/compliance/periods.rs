@@ -18,9 +18,11 @@ use api_types::compliance::periods::{
     CloseChecklist, ClosePeriod, ClosedPeriod, PeriodLedger, PeriodList, PeriodSummary, PeriodSums,
 };
 use api_types::values::{Decimal, Uint64};
-use auth::{Permission, action};
-use compliance::{ClosedLedger, ClosedLine, DatedBooks};
-use controls::compliance::{ACCOUNTING_SINCE, ClosedDays, ComplianceRefusal, ComplianceSetting, Period};
+use compliance_jobs::{ClosedLedger, ClosedLine, DatedBooks};
+use controls_state::compliance::{
+    ACCOUNTING_SINCE, ClosedDays, ComplianceRefusal, ComplianceSetting, Period,
+};
+use gateway::{Permission, action};
 use jiff::civil::Date;
 use ledger::TimestampNs;
 use payments::PeriodError;
@@ -94,8 +96,8 @@ fn period_ledger(ClosedLedger { ledger, lines, .. }: ClosedLedger) -> PeriodLedg
 
 async fn list(state: ApiState, call: Call, input: Input) -> RestResult<PeriodList> {
     params::parse_query(input.uri.query(), &[])?;
-    let service = state.gateway.compliance_service(call.auth_request())?;
-    let books = service.dated_books(state.gateway.accounting_calendar()?);
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
+    let books = service.dated_books(state.gateway.reads.accounting_calendar()?);
     let periods = books.calendar.compliance().periods().rev();
     json_response(&PeriodList {
         periods: periods
@@ -105,8 +107,8 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<PeriodLis
 }
 
 async fn respond(state: &ApiState, call: &Call, cutoff: u64) -> RestResult<ClosedPeriod> {
-    let service = state.gateway.compliance_service(call.auth_request())?;
-    let books = service.dated_books(state.gateway.accounting_calendar()?);
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
+    let books = service.dated_books(state.gateway.reads.accounting_calendar()?);
     let period = books
         .calendar
         .compliance()
@@ -180,7 +182,7 @@ fn parse_cutoff(
         ));
     }
     if zone.is_some() && in_zone.to != period.to {
-        let own = time_zone::name_at(state, &state.gateway.accounting_calendar()?, period.to)?;
+        let own = time_zone::name_at(state, &state.gateway.reads.accounting_calendar()?, period.to)?;
         return Err(invalid(
             "time_zone",
             format!(
@@ -205,7 +207,10 @@ async fn checklist(state: ApiState, call: Call, input: Input) -> RestResult<Clos
 
 /// `None` while a node may lack the rules that seal a period.
 fn closed_days(state: &ApiState, cutoff: u64) -> Result<Option<ClosedDays>, ApiError> {
-    let (calendar, end) = (state.gateway.accounting_calendar()?, TimestampNs(cutoff - 1));
+    let (calendar, end) = (
+        state.gateway.reads.accounting_calendar()?,
+        TimestampNs(cutoff - 1),
+    );
     let days = ClosedDays {
         time_zone: time_zone::name_at(state, &calendar, end)?,
         utc_offset_s: calendar.offset_at(end),
@@ -217,7 +222,7 @@ fn closed_days(state: &ApiState, cutoff: u64) -> Result<Option<ClosedDays>, ApiE
 async fn close(state: ApiState, call: Call, mut input: Input<ClosePeriod>) -> RestResult<ClosedPeriod> {
     let body = input.read(&state, &call).await?;
     let (gateway, request) = (&state.gateway, call.auth_request());
-    let service = gateway.compliance_service(request)?;
+    let service = gateway.controls.compliance_service(request)?;
     let period: ClosePeriod = body.parse()?;
     let cutoff = parse_cutoff(
         &state,
@@ -225,7 +230,13 @@ async fn close(state: ApiState, call: Call, mut input: Input<ClosePeriod>) -> Re
         period.time_zone.as_deref(),
         invalid_field,
     )?;
-    if gateway.controls(request)?.compliance().period(cutoff).is_none() {
+    if gateway
+        .controls
+        .controls(request)?
+        .compliance()
+        .period(cutoff)
+        .is_none()
+    {
         let figures = close_checklist::require_closable(&state, &call, cutoff).await?;
         let default_name = Some(period.through.trim())
             .filter(|text| *text != "now")
@@ -233,6 +244,7 @@ async fn close(state: ApiState, call: Call, mut input: Input<ClosePeriod>) -> Re
         let name = period.name.map_or_else(|| default_name.to_owned(), |name| name.0);
         let days = closed_days(&state, cutoff)?;
         gateway
+            .controls
             .set_compliance(
                 request,
                 ComplianceSetting::ClosePeriod {
@@ -249,7 +261,7 @@ async fn close(state: ApiState, call: Call, mut input: Input<ClosePeriod>) -> Re
 }
 
 /// Until then, the reports call the period open.
-pub(crate) async fn wait_until_sealed(call: &Call, service: &compliance::Service, cutoff: u64) {
+pub(crate) async fn wait_until_sealed(call: &Call, service: &compliance_jobs::Service, cutoff: u64) {
     let is_complete = service.wait_until(|it| it.period(cutoff).is_some_and(|it| it.trial_balance.is_some()));
     wait_for_follow_up(call, is_complete).await;
 }

@@ -15,9 +15,9 @@ use api_types::compliance::reconciliation::{
     ReconciliationMatches, ResolveBreak, UndoMatch,
 };
 use api_types::values::Decimal;
-use auth::{Permission, action};
-use compliance::{ComplianceError, StatementImport};
-use controls::compliance::ComplianceSetting;
+use compliance_jobs::{ComplianceError, StatementImport};
+use controls_state::compliance::ComplianceSetting;
+use gateway::{Permission, action};
 use ledger::AccountId;
 use node::SystemClock;
 use reconciliation::{
@@ -80,9 +80,10 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
 
 async fn list(state: ApiState, call: Call, input: Input) -> RestResult<ReconciliationList> {
     params::parse_query(input.uri.query(), &[])?;
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let accounts: Vec<u128> = state
         .gateway
+        .controls
         .controls(call.auth_request())?
         .compliance()
         .clearing_accounts()
@@ -120,6 +121,7 @@ async fn respond(
         call,
         state
             .gateway
+            .controls
             .compliance_service(call.auth_request())?
             .book(account),
     )
@@ -130,7 +132,7 @@ async fn respond(
         .into_iter()
         .filter_map(|id| book.break_view(id, now))
         .collect();
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     within(call, service.withhold_erased_references(&mut breaks)).await?;
     let balance = prove(state, call, account, &book).await?.balances.pop();
     json_response(&Reconciliation {
@@ -148,6 +150,7 @@ async fn get(state: ApiState, call: Call, input: Input) -> RestResult<Reconcilia
     let [offset] = params::parse_query(input.uri.query(), &["offset"])?;
     let account = state
         .gateway
+        .controls
         .compliance_account(
             call.auth_request(),
             AccountId(params::path_id(&input.path_value)?),
@@ -161,10 +164,11 @@ async fn load(state: &ApiState, call: &Call, id: &str) -> Result<(AccountId, Arc
     let id = AccountId(params::path_id(id)?);
     let account = state
         .gateway
+        .controls
         .compliance_account(call.auth_request(), id)
         .await?
         .id;
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     Ok((account, within(call, service.book(account)).await?))
 }
 
@@ -174,7 +178,7 @@ async fn prove(
     account: AccountId,
     book: &Arc<Book>,
 ) -> Result<Proof, ApiError> {
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     within(call, service.prove_balances(account, book.clone())).await
 }
 
@@ -246,16 +250,17 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     let file = input.read_large_file(&state, &call).await?;
     let account = state
         .gateway
+        .controls
         .compliance_account(
             call.auth_request(),
             AccountId(params::path_id(&input.path_value)?),
         )
         .await?;
-    let list_ledgers = auth::Request {
+    let list_ledgers = gateway::Request {
         action: state.operations.action_named("listLedgers"),
         ..call.auth_request()
     };
-    let ledgers = state.gateway.ledgers(list_ledgers).await?;
+    let ledgers = state.gateway.reads.ledgers(list_ledgers).await?;
     let description = ledgers
         .iter()
         .find(|it| it.ledger == account.ledger && !it.currency.is_empty());
@@ -300,7 +305,10 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
             actor: actor_number(&call),
             permit,
         };
-        let reconciled = state.gateway.reconcile(call.auth_request(), import, is_dry_run);
+        let reconciled = state
+            .gateway
+            .controls
+            .reconcile(call.auth_request(), import, is_dry_run);
         if let Some(report) = reconciled.await? {
             return json_response(&Report { warnings, ..report });
         }
@@ -413,7 +421,7 @@ async fn decide(
     state
         .gateway
         .check_for_card_number("note", record.note().unwrap_or_default())?;
-    let service = state.gateway.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     service.check_record_version(&record)?;
     within(call, service.check_growth(account, record.clone())).await?;
     let (action, attachment) = service.reconciliation_command(account, &record);
@@ -421,6 +429,7 @@ async fn decide(
     budget::begin_changes().map_err(|refusal| ComplianceError::Reconcile(refusal.into()))?;
     state
         .gateway
+        .controls
         .record_compliance(call.auth_request(), action, attachment)
         .await?;
     respond(state, call, account, None).await
@@ -429,9 +438,10 @@ async fn decide(
 async fn reset(state: ApiState, call: Call, input: Input) -> RestResult<Reconciliation> {
     let (gateway, request) = (&state.gateway, call.auth_request());
     let account = gateway
+        .controls
         .compliance_account(request, AccountId(params::path_id(&input.path_value)?))
         .await?;
     let setting = ComplianceSetting::ResetReconciliation(account.id.0);
-    gateway.set_compliance(request, setting).await?;
+    gateway.controls.set_compliance(request, setting).await?;
     respond(&state, &call, account.id, None).await
 }

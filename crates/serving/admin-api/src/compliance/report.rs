@@ -8,8 +8,8 @@ use api::rest::params;
 use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
-use auth::Permission;
 use controls_report::Report;
+use gateway::Permission;
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {

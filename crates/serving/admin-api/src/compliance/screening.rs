@@ -15,10 +15,10 @@ use api_types::compliance::screening::{
     SetScreening,
 };
 use api_types::values::{List, ShortText, Uint64};
-use auth::Permission;
-use controls::compliance::{
+use controls_state::compliance::{
     ComplianceAction, ComplianceSetting, CountryAction, ListSummary, ScreeningSettings, StoredList,
 };
+use gateway::Permission;
 use screening::{DEFAULT_THRESHOLD, Hit, NAME_BYTES_MAX, Source};
 use std::collections::BTreeMap;
 
@@ -67,7 +67,8 @@ fn edition_warnings(state: &ApiState, list: &ListSummary) -> Vec<String> {
     let ListSummary {
         source, published, ..
     } = list;
-    let published = compliance::outdated_edition(list, state.gateway.ledger_time().0).and(published.as_ref());
+    let published =
+        compliance_jobs::outdated_edition(list, state.gateway.ledger_time().0).and(published.as_ref());
     let old = published
         .map(|date| format!("the {source} list was published on {date}; download its current edition"));
     let retained = list.retained.map(|_| format!("the names that the {source} list has removed stay in force until a second person agrees; see `shanraq approval list`"));
@@ -76,7 +77,7 @@ fn edition_warnings(state: &ApiState, list: &ListSummary) -> Vec<String> {
 
 fn status(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let screening = controls.compliance().screening();
@@ -91,11 +92,11 @@ fn status(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
     let lacks_aliases = ofac.filter(|it| it.entries > 1_000 && it.names < it.entries / 2 * 3);
     let warning = lacks_aliases
         .map(|_| "the OFAC list has few aliases; import sdn.csv together with alt.csv".to_owned());
-    let service = state.gateway.screening_service(call.auth_request())?;
+    let service = state.gateway.controls.screening_service(call.auth_request())?;
     let load_warning = (screening.is_on() && service.cannot_load_lists())
         .then(|| "a list cannot be read, so no name can be screened; see the node's log".to_owned());
     let coverage = service.coverage();
-    let name_count = |it: compliance::NameCount| api_types::compliance::cases::NameCount {
+    let name_count = |it: compliance_jobs::NameCount| api_types::compliance::cases::NameCount {
         since: Uint64(it.since),
         total: Uint64(it.total),
         unnamed: Uint64(it.unnamed),
@@ -139,7 +140,7 @@ fn status(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
 }
 
 async fn status_after_rescreen(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
-    let service = state.gateway.screening_service(call.auth_request())?;
+    let service = state.gateway.controls.screening_service(call.auth_request())?;
     wait_for_follow_up(call, service.wait_until(|it| !it.screening().is_rescreen_due())).await;
     service.refresh_coverage().await;
     status(state, call)
@@ -147,7 +148,7 @@ async fn status_after_rescreen(state: &ApiState, call: &Call) -> Result<Screenin
 
 async fn get(state: ApiState, call: Call, input: Input) -> RestResult<ScreeningStatus> {
     params::parse_query(input.uri.query(), &[])?;
-    let service = state.gateway.screening_service(call.auth_request())?;
+    let service = state.gateway.controls.screening_service(call.auth_request())?;
     service.refresh_coverage().await;
     json_response(&status(&state, &call)?)
 }
@@ -159,7 +160,7 @@ const INDEX_BYTES_PER_NAME: u64 = 2_048;
 
 /// Refuses a list before it is stored, unless the next index of all lists fits beside the current one in each shard of this process.
 async fn reserve_index(state: &ApiState, call: &Call, list: &UploadedList) -> Result<(), ApiError> {
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     let lists = &controls.compliance().screening().lists;
     let names = |it: &StoredList| u64::from(it.summary.names);
     let replaced_names = lists.get(&list.summary.source).map_or(0, names);
@@ -214,7 +215,7 @@ fn read_upload(file: &[u8], name: Option<&str>, keeps_details: bool) -> Result<U
     Ok(UploadedList {
         index_bytes,
         decoded_bytes: list.decoded_bytes_max(),
-        summary: compliance::summarize_list(&list, &encoded),
+        summary: compliance_jobs::summarize_list(&list, &encoded),
         encoded,
         is_extended: list.is_extended(),
         warnings,
@@ -227,7 +228,7 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     let is_forced = params::flag("force", force.as_deref())?;
     let is_dry_run = params::flag("dry_run", dry_run.as_deref())?;
     let file = input.read_file(&state, &call).await?;
-    let can_extend = state.gateway.can_store_extended_lists();
+    let can_extend = state.gateway.controls.can_store_extended_lists();
     // The worker is kept while the index is built, or further lists would take the memory that this one needs.
     let worker = state.list_workers.acquire(call.deadline).await?;
     let read = node::run_job(move || Ok((read_upload(&file, name.as_deref(), can_extend), worker)));
@@ -239,9 +240,12 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     }
     // A dry run gets the same refusal, but activates no rules.
     if list.is_extended && !(is_dry_run && can_extend) {
-        state.gateway.require_extended_lists(call.auth_request())?;
+        state
+            .gateway
+            .controls
+            .require_extended_lists(call.auth_request())?;
     }
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     let in_force = controls
         .compliance()
         .screening()
@@ -250,12 +254,13 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
         .map(|it| &it.summary);
     let is_usable = !state
         .gateway
+        .controls
         .screening_service(call.auth_request())?
         .cannot_load_lists();
     let is_current = |it: &&ListSummary| {
         is_usable
             && it.sha256 == list.summary.sha256
-            && (it.retained.is_none() || state.gateway.retains_removed_names())
+            && (it.retained.is_none() || state.gateway.controls.retains_removed_names())
     };
     let removed = match in_force.filter(is_current) {
         None => replace(&state, &call, &mut list, is_forced, is_dry_run).await?,
@@ -264,6 +269,7 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
             list.summary.retained = same.retained;
             state
                 .gateway
+                .controls
                 .note_list_check(call.auth_request(), &same.source)
                 .await?;
             Vec::new()
@@ -274,6 +280,7 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
         Some(_) => {
             state
                 .gateway
+                .controls
                 .propose_removal(call.auth_request(), &list.summary)
                 .await?
         }
@@ -301,12 +308,12 @@ async fn replace(
     is_forced: bool,
     is_dry_run: bool,
 ) -> Result<Vec<String>, ApiError> {
-    let service = state.gateway.screening_service(call.auth_request())?;
+    let service = state.gateway.controls.screening_service(call.auth_request())?;
     let mut encoded = std::mem::take(&mut list.encoded);
     let removed = service.removed_by_import(&list.summary.source, &encoded).await;
     // An import is how an unreadable list is repaired.
     let removed = match removed {
-        Err(error) if state.gateway.retains_removed_names() && !service.cannot_load_lists() => {
+        Err(error) if state.gateway.controls.retains_removed_names() && !service.cannot_load_lists() => {
             return Err(error.into());
         }
         Err(error) => {
@@ -316,7 +323,7 @@ async fn replace(
         }
         Ok(removed) => removed,
     };
-    if !removed.is_empty() && !is_dry_run && state.gateway.retains_removed_names() {
+    if !removed.is_empty() && !is_dry_run && state.gateway.controls.retains_removed_names() {
         encoded = service.retain_removed(&mut list.summary, encoded).await?;
     }
     let action = ComplianceAction::ImportList {
@@ -328,13 +335,14 @@ async fn replace(
         service.check_import(action)?;
         list.warnings.extend(edition_warnings(state, &list.summary));
     } else {
-        let update = compliance::ListUpdate::Import(&list.summary, &encoded);
+        let update = compliance_jobs::ListUpdate::Import(&list.summary, &encoded);
         let _prepared = match service.check_import(action.clone()) {
             Ok(_) => service.prepare_update(update, call.deadline).await,
             Err(_) => None,
         };
         state
             .gateway
+            .controls
             .record_compliance(call.auth_request(), action, encoded)
             .await?;
     }
@@ -345,7 +353,11 @@ async fn remove(state: ApiState, call: Call, input: Input) -> RestResult<Screeni
     let source = input.path_value;
     params::parse_query(input.uri.query(), &[])?;
     let setting = ComplianceSetting::RemoveList(source.to_ascii_lowercase());
-    state.gateway.set_compliance(call.auth_request(), setting).await?;
+    state
+        .gateway
+        .controls
+        .set_compliance(call.auth_request(), setting)
+        .await?;
     json_response(&status(&state, &call)?)
 }
 
@@ -414,6 +426,7 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetScreening>) -> Res
     }
     let current = state
         .gateway
+        .controls
         .controls(call.auth_request())?
         .compliance()
         .screening()
@@ -429,6 +442,7 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetScreening>) -> Res
     };
     state
         .gateway
+        .controls
         .set_compliance(call.auth_request(), ComplianceSetting::Screening(settings))
         .await?;
     json_response(&status_after_rescreen(&state, &call).await?)
@@ -456,7 +470,11 @@ async fn check(state: ApiState, call: Call, mut input: Input<ScreenName>) -> Res
     }
     let screener = within(
         &call,
-        state.gateway.screening_service(call.auth_request())?.screener(),
+        state
+            .gateway
+            .controls
+            .screening_service(call.auth_request())?
+            .screener(),
     )
     .await?;
     let screener = screener.ok_or_else(|| {
@@ -464,7 +482,7 @@ async fn check(state: ApiState, call: Call, mut input: Input<ScreenName>) -> Res
             "no sanctions list is in force; see `shanraq compliance screening import`".to_owned(),
         )
     })?;
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     let screened = node::run_query(move || {
         let hits = screener.check(controls.compliance(), &name).into_iter();
         let hits = hits.map(|(hit, is_cleared)| sanctions_hit(hit, Some(is_cleared)));

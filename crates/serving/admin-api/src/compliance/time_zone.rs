@@ -9,8 +9,8 @@ use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::time_zone::{BankTimeZone, SetTimeZone};
-use auth::{BankZone, Permission};
-use compliance::AccountingCalendar;
+use compliance_jobs::AccountingCalendar;
+use gateway::{BankZone, Permission};
 use ledger::TimestampNs;
 
 #[rustfmt::skip]
@@ -52,6 +52,7 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetTimeZone>) -> Rest
     let body: SetTimeZone = input.read(&state, &call).await?.parse()?;
     state
         .gateway
+        .controls
         .set_time_zone(call.auth_request(), &body.time_zone)
         .await?;
     json_response(&view(state.gateway.time_zone()?))

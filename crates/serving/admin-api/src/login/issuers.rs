@@ -13,9 +13,9 @@ use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::values::{List, Map, MappedRole, RawJson, ShortText};
-use auth::Permission;
-use auth::login::{IssuerSetting, SignOnSetting, stored_issuers};
-use identity::issuer::{Assurance, ClaimRules, IssuerSettings};
+use gateway::Permission;
+use gateway::login::{IssuerSetting, SignOnSetting, stored_issuers};
+use login_methods::issuer::{Assurance, ClaimRules, IssuerSettings};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -146,6 +146,7 @@ async fn set_issuer(state: ApiState, call: Call, mut input: Input<SetIssuer>) ->
     done_response(
         state
             .gateway
+            .users
             .set_issuer(call.auth_request(), name, setting, secret)
             .await,
     )
@@ -156,6 +157,7 @@ async fn remove_issuer(state: ApiState, call: Call, input: Input) -> RestResult<
     done_response(
         state
             .gateway
+            .users
             .remove_issuer(call.auth_request(), &input.path_value)
             .await,
     )

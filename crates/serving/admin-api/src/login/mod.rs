@@ -23,10 +23,10 @@ use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::values::Uint64;
-use auth::Permission;
-use auth::action::SpecialCredential;
-use auth::login::NewSession;
 use axum::http::header;
+use gateway::Permission;
+use gateway::action::SpecialCredential;
+use gateway::login::NewSession;
 use qrcodegen::{QrCode, QrCodeEcc};
 use requests::{Login, SetOwnLogin};
 use schemars::JsonSchema;
@@ -71,6 +71,7 @@ async fn log_in(state: ApiState, call: Call, mut input: Input<Login>) -> RestRes
     session_response(
         state
             .gateway
+            .logins
             .log_in(call.auth_request(), body.parse()?.try_into()?)
             .await?,
         delivery,
@@ -132,7 +133,7 @@ pub(crate) struct BegunFactor {
 
 async fn begin_factor(state: ApiState, call: Call, input: Input) -> RestResult<BegunFactor> {
     params::parse_query(input.uri.query(), &[])?;
-    let enrollment = state.gateway.begin_totp_enrollment(call.auth_request())?;
+    let enrollment = state.gateway.logins.begin_totp_enrollment(call.auth_request())?;
     let code = QrCode::encode_text(&enrollment.otpauth_uri, QrCodeEcc::Medium).or(Err(ApiError::Internal))?;
     let row = |y: i32| {
         (0..code.size())
@@ -157,6 +158,7 @@ async fn set_own_login(
     session_response(
         state
             .gateway
+            .logins
             .set_own_login(call.auth_request(), body.parse()?.try_into()?)
             .await?,
         delivery,
@@ -166,7 +168,7 @@ async fn set_own_login(
 async fn log_out(state: ApiState, call: Call, input: Input) -> RestResult<AccessChanged> {
     let delivery = SessionDelivery::from_headers(&input.headers)?;
     params::parse_query(input.uri.query(), &[])?;
-    let mut response = done_response(state.gateway.log_out(call.auth_request()).await)?;
+    let mut response = done_response(state.gateway.logins.log_out(call.auth_request()).await)?;
     let clear_cookie = delivery
         .set_cookie_header("", 0)
         .map(|it| (header::SET_COOKIE, it));
@@ -190,6 +192,7 @@ async fn revoke_own_key(state: ApiState, call: Call, mut input: Input<EndKey>) -
     done_response(
         state
             .gateway
+            .logins
             .revoke_own_key(call.auth_request(), id, revoke_at_ns)
             .await,
     )

@@ -9,13 +9,13 @@ use api::rest::params;
 use api::rest::reply::{Reply, RestResult, Untyped};
 use api::service::call::Call;
 use api::service::state::ApiState;
-use auth::Permission;
-use auth::login::{IssuerSetting, stored_issuers};
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::body::Body;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
 use data_encoding::BASE64;
+use gateway::Permission;
+use gateway::login::{IssuerSetting, stored_issuers};
 use std::sync::LazyLock;
 
 const PAGE_TEMPLATE: &str = include_str!("page/page.html");

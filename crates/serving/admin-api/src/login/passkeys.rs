@@ -13,9 +13,9 @@ use api::rest::reply::{RestResult, json_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::values::{RawObject, Uint64};
-use auth::Permission;
-use auth::action::SpecialCredential;
-use auth::login::PasskeyChallenge;
+use gateway::Permission;
+use gateway::action::SpecialCredential;
+use gateway::login::PasskeyChallenge;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -77,7 +77,7 @@ async fn begin_login(
 ) -> RestResult<PasskeyQuestion> {
     let body = input.read(&state, &call).await?;
     let name = body.parse()?.name.map(String::from);
-    challenge_response(state.gateway.begin_passkey_login(name.as_deref())?)
+    challenge_response(state.gateway.logins.begin_passkey_login(name.as_deref())?)
 }
 
 async fn log_in(state: ApiState, call: Call, mut input: Input<LoginWithPasskey>) -> RestResult<GivenSession> {
@@ -86,6 +86,7 @@ async fn log_in(state: ApiState, call: Call, mut input: Input<LoginWithPasskey>)
     session_response(
         state
             .gateway
+            .logins
             .log_in_with_passkey(call.auth_request(), passkey_response(body.question, body.answer))
             .await?,
         delivery,
@@ -114,7 +115,7 @@ struct StoredPasskey<'a> {
 
 async fn list_own(state: ApiState, call: Call, input: Input) -> RestResult<PasskeyList<'static>> {
     params::parse_query(input.uri.query(), &[])?;
-    let passkeys = state.gateway.own_passkeys(call.auth_request())?;
+    let passkeys = state.gateway.logins.own_passkeys(call.auth_request())?;
     let views = passkeys.iter().map(|passkey| StoredPasskey {
         id: passkey.id(),
         name: passkey.name(),
@@ -128,7 +129,7 @@ async fn list_own(state: ApiState, call: Call, input: Input) -> RestResult<Passk
 
 async fn begin_registration(state: ApiState, call: Call, input: Input) -> RestResult<PasskeyQuestion> {
     params::parse_query(input.uri.query(), &[])?;
-    challenge_response(state.gateway.begin_own_passkey(call.auth_request())?)
+    challenge_response(state.gateway.logins.begin_own_passkey(call.auth_request())?)
 }
 
 async fn register(
@@ -142,6 +143,7 @@ async fn register(
     session_response(
         state
             .gateway
+            .logins
             .create_own_passkey(
                 call.auth_request(),
                 passkey_response(body.question, body.answer),
@@ -157,6 +159,7 @@ async fn remove_own(state: ApiState, call: Call, input: Input) -> RestResult<Acc
     done_response(
         state
             .gateway
+            .logins
             .remove_own_passkey(call.auth_request(), &input.path_value)
             .await,
     )

@@ -4,7 +4,7 @@
 use api::error::ApiError;
 use api::rest::body::Path;
 use api_types::values::{RawObject, ShortText};
-use auth::login::{CredentialUpdate, PasskeyResponse, PasswordLogin};
+use gateway::login::{CredentialUpdate, PasskeyResponse, PasswordLogin};
 use schemars::JsonSchema;
 use serde::Deserialize;
 

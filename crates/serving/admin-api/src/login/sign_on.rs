@@ -17,10 +17,10 @@ use api::rest::params;
 use api::rest::reply::{Reply, RestResult, Untyped};
 use api::service::call::Call;
 use api::service::state::ApiState;
-use auth::Permission;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::Response;
+use gateway::Permission;
 use serde::{Deserialize, Serialize};
 
 const PENDING_LOGIN_COOKIE: &str = "shanraq_login";
@@ -75,7 +75,7 @@ async fn begin(state: ApiState, _: Call, input: Input) -> RestResult<Untyped> {
         Some("true") => true,
         Some(_) => return Err(ApiError::invalid_parameter("page", "must be true or false")),
     };
-    let provider = state.gateway.sign_on_provider(&name)?;
+    let provider = state.gateway.logins.sign_on_provider(&name)?;
     let callback_url = provider.redirect_uri();
     // Cookies are per host, so the login must start on the host of the callback URL.
     if let Some(start_url) = url_on_callback_host(callback_url, &input.uri, &input.headers)
@@ -104,6 +104,7 @@ async fn begin(state: ApiState, _: Call, input: Input) -> RestResult<Untyped> {
     };
     let (url, cookie) = state
         .gateway
+        .logins
         .begin_sign_on(
             &provider,
             SessionDestination {
@@ -174,8 +175,8 @@ fn redirect<T>(url: &str, cookies: impl IntoIterator<Item = HeaderValue>) -> Res
 
 async fn finish(state: ApiState, call: Call, input: Input) -> RestResult<GivenSession> {
     let name = input.path_value;
-    let provider = state.gateway.sign_on_provider(&name)?;
-    let sign_on = state.gateway.finish_sign_on(
+    let provider = state.gateway.logins.sign_on_provider(&name)?;
+    let sign_on = state.gateway.logins.finish_sign_on(
         call.auth_request(),
         &provider,
         cookie_value(&input.headers, PENDING_LOGIN_COOKIE),
@@ -190,7 +191,7 @@ async fn finish(state: ApiState, call: Call, input: Input) -> RestResult<GivenSe
     ) = sign_on.await?;
     let clear_cookie = pending_login_cookie(&name, provider.redirect_uri(), "", 0)?;
     if let Some(CommandLineClient { port, challenge }) = command_line {
-        let ticket = state.gateway.issue_ticket(signed_on, challenge);
+        let ticket = state.gateway.logins.issue_ticket(signed_on, challenge);
         return redirect(
             &format!("http://127.0.0.1:{port}/?ticket={ticket}"),
             [clear_cookie],
@@ -201,6 +202,7 @@ async fn finish(state: ApiState, call: Call, input: Input) -> RestResult<GivenSe
         .transpose()?;
     let session = state
         .gateway
+        .logins
         .open_signed_on_session(call.auth_request(), signed_on)
         .await?;
     if let Some(page_cookie) = page_cookie {
@@ -227,6 +229,7 @@ async fn redeem_ticket(
     session_response(
         state
             .gateway
+            .logins
             .redeem_ticket(call.auth_request(), &body.ticket, &body.word.0)
             .await?,
         SessionDelivery::ResponseBody,

@@ -35,7 +35,7 @@ pub(super) fn all() -> Map<String, Value> {
         "PersonOwner": query("owner", id("The `user_data_128` of the person's accounts.")),
         "PersonAccounts": query("account_ids", text("Further accounts of the person, separated by commas.")),
         "ExportPage": query("page", text("The `next_page` of the previous response.")),
-        "FinancialKind": parameter("path", "kind", string_enum(&ReportKind::ALL.map(ReportKind::name), "The report. A balance sheet takes no `from`.")),
+        "FinancialKind": parameter("path", "kind", string_enum(ReportKind::NAMES, "The report. A balance sheet takes no `from`.")),
         "FinancialLedger": query("ledger", uint32("The ledger's number. Required unless the report is consolidated.")),
         "FinancialPresentation": query("presentation", string_enum(&["cumulative", "fiscal"], "`fiscal` derives retained earnings and the year's result, leaves closing entries out of the statements, and nets no balances of opposite sign. Default: `cumulative`.")),
         "FinancialPrior": query("prior", boolean("Whether to add the prior period to a balance sheet or an income statement.")),

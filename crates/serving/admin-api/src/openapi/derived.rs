@@ -2,7 +2,6 @@
 //! forms that `fields` describes.
 
 use super::fields;
-use api_types::transfers::{HoldStatus, RefundStatus};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{Schema, SchemaGenerator};
@@ -27,17 +26,24 @@ impl DerivedSchemas {
 
     /// All collected schemas by name.
     pub(super) fn finish(mut self) -> Map<String, Value> {
-        // Only hand-written schemas refer to these.
-        self.responses.subschema_for::<HoldStatus>();
-        self.responses.subschema_for::<RefundStatus>();
-        self.responses.subschema_for::<api_types::payments::Party>();
+        // No operation has these as its body.
+        self.responses.subschema_for::<api::error::Problem<'_>>();
+        self.responses
+            .subschema_for::<api_types::transactions::TransactionUpdate>();
         let mut all = self.requests.take_definitions(true);
         all.extend(self.responses.take_definitions(true));
         all
     }
 }
 
-/// Converts one schema from the output of `schemars` to the forms of the hand-written schemas.
+/// The fields of a query of transfers, which are also parameters.
+pub(super) fn filter_fields() -> Map<String, Value> {
+    let mut schemas = DerivedSchemas::new();
+    schemas.requests.subschema_for::<api_types::queries::Query>();
+    fields::into_members(schemas.finish()["QueryTransfers"]["properties"].take())
+}
+
+/// Converts one schema from the output of `schemars` to the forms that `fields` describes.
 fn simplify(schema: &mut Schema) {
     let Some(schema) = schema.as_object_mut() else {
         return;
@@ -56,7 +62,10 @@ fn simplify(schema: &mut Schema) {
     {
         schema.extend(without_description(fields::uint32("")));
     }
-    if schema.get("format").is_some_and(|format| format == "uint8") {
+    if schema
+        .get("format")
+        .is_some_and(|format| format == "uint8" || format == "uint16")
+    {
         schema.insert("format".into(), "int32".into());
     }
     let Some(Value::Object(properties)) = schema.shift_remove("properties") else {

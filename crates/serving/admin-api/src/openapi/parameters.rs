@@ -1,10 +1,8 @@
 //! The parameters that operations refer to by name.
 
-use super::fields::{id, page_token, schedule_page_token, string_enum, timestamp, uint32};
-use super::fields::{into_members, parameter};
-use super::{compliance_parameters, control_parameters, event_parameters, examples, fields, request_schemas};
+use super::fields::{id, into_members, parameter, schedule_page_token, string_enum, timestamp, uint32};
+use super::{compliance_parameters, control_parameters, event_parameters, examples, fields};
 use crate::{payment_files, statements};
-use api::service::page::Kind;
 use serde_json::{Value, json};
 
 /// No parameter may share its name with a schema, because some generators create a type for each.
@@ -60,7 +58,8 @@ pub(super) fn all() -> Value {
     parameters.extend(event_parameters::all());
     parameters.extend(into_members(file_parameters()));
     parameters.extend(into_members(diagnostics_parameters()));
-    for (name, schema) in request_schemas::filter_fields(page_token(Kind::Transfers)) {
+    for (name, schema) in super::derived::filter_fields() {
+        let name = name.as_str();
         let component = match name {
             "user_data_128" => "UserData128Filter",
             "user_data_64" => "UserData64Filter",

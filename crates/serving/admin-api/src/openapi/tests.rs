@@ -6,7 +6,7 @@ use api::rest::requests::{
     ACCOUNT_FIELDS, DESCRIPTION_FIELDS, POSTING_FIELDS, QUERY_FIELDS, TRANSACTION_FIELDS, TRANSFER_FIELDS,
 };
 use api::service::page::{self, Kind};
-use auth::PageToken;
+use gateway::PageToken;
 use ledger::{RowNumber, TimestampNs, TransferId};
 
 fn document() -> Value {
@@ -382,7 +382,7 @@ fn operation_ids_are_stable() {
 }
 
 #[test]
-fn hand_written_request_schemas_match_their_parsers() {
+fn the_schemas_of_batches_match_their_parsers() {
     let document = document();
     let tables: [(&str, &[&str]); 7] = [
         ("NewAccount", &ACCOUNT_FIELDS),

@@ -19,7 +19,7 @@ use api::views::decimal64;
 use api_types::payment_files::{
     PaymentFileOutcome, PaymentMapping, ReceiptList, ReceiptPage, SetPaymentMapping,
 };
-use auth::{Permission, ReceiptQuery, action};
+use gateway::{Permission, ReceiptQuery, action};
 use ledger::TimestampNs;
 use payments::{FuturePaymentPolicy, ImportOptions, Mapping};
 use upload::Upload;
@@ -74,7 +74,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-fn payment_mapping(stored: auth::StoredMapping) -> PaymentMapping {
+fn payment_mapping(stored: gateway::StoredMapping) -> PaymentMapping {
     PaymentMapping {
         mapping: stored.text,
         timestamp: decimal64(stored.changed_at.0),
@@ -93,7 +93,11 @@ pub(crate) fn stored_mapping(state: &ApiState) -> Result<Option<Mapping>, ApiErr
 
 async fn get_mapping(state: ApiState, call: Call, input: Input) -> RestResult<PaymentMapping> {
     params::parse_query(input.uri.query(), &[])?;
-    let stored = state.gateway.visible_mapping(call.auth_request())?.into_inner();
+    let stored = state
+        .gateway
+        .reads
+        .visible_mapping(call.auth_request())?
+        .into_inner();
     json_response(&payment_mapping(
         stored.ok_or(ApiError::NotFound("payment mapping"))?,
     ))
@@ -111,7 +115,11 @@ async fn set_mapping(
         Err(error) => Err(ApiError::from(&error)),
     };
     let mapping = state.plan_workers.run(call.deadline, validate).await?;
-    state.gateway.set_mapping(call.auth_request(), &mapping).await?;
+    state
+        .gateway
+        .writes
+        .set_mapping(call.auth_request(), &mapping)
+        .await?;
     let stored = state.gateway.mapping_for_import()?;
     json_response(&payment_mapping(stored.ok_or(ApiError::Internal)?))
 }
@@ -184,6 +192,7 @@ async fn upload(state: ApiState, call: Call, input: Input<FileBody>) -> RestResu
     if let Some(key) = key {
         let key = state
             .gateway
+            .writes
             .claim_key_for_file(call.auth_request(), &key, &upload.file)
             .await?;
         upload.port.key = Some(key.into());
@@ -209,6 +218,7 @@ async fn list_receipts(state: ApiState, call: Call, input: Input) -> RestResult<
     let before = TimestampNs(page_position(page, u64::MAX)?);
     let receipts = state
         .gateway
+        .reads
         .receipts(call.auth_request(), before, limit + 1)
         .await?;
     json_response(&receipt_list(receipts, limit))
@@ -223,16 +233,17 @@ async fn get_receipt(state: ApiState, call: Call, input: Input) -> RestResult<Re
         limit: count_parameter("limit", limit, PAGE_LIMITS)? as usize,
         only_refused: flag("refused", refused)?,
     };
-    let page = state.gateway.receipt(call.auth_request(), query).await?;
+    let page = state.gateway.reads.receipt(call.auth_request(), query).await?;
     // Without the ledgers' descriptions, the payments are listed without amounts.
-    let request = auth::Request {
+    let request = gateway::Request {
         action: state.operations.action_named("listLedgers"),
         ..call.auth_request()
     };
     let ledgers = state
         .gateway
+        .reads
         .ledgers(request)
         .await
-        .map(auth::Filtered::into_inner);
+        .map(gateway::Filtered::into_inner);
     json_response(&receipt_page(page, &ledgers.unwrap_or_default()))
 }

@@ -6,9 +6,9 @@ use api::error::ApiError;
 use api::service::call::Call;
 use api_types::payment_files::PaymentFileOutcome;
 use api_types::values::Decimal;
-use auth::{Receipt, ReceiptEntry, UploadStatus};
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::body::Bytes;
+use gateway::{Receipt, ReceiptEntry, UploadStatus};
 use node::SystemClock;
 use payments::{
     DryRun, ImportFailure, ImportOptions, ImportReport, Mapping, PaymentFile, PaymentsError,
@@ -168,6 +168,7 @@ impl Upload {
         self.port
             .call_regardless(self.call.operation.action.name, |step| async move {
                 step.gateway
+                    .writes
                     .put_receipt(step.request(), id, &receipt, &entries)
                     .await
             })

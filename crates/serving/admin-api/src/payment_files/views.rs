@@ -6,7 +6,7 @@ use api_types::payment_files::{
     ReceiptPage, ReceiptStatus, ReceiptSummary,
 };
 use api_types::values::Decimal;
-use auth::{Filtered, PaymentOutcome, ReceiptEntry, UploadStatus, VisiblePayment, VisibleReceipt};
+use gateway::{Filtered, PaymentOutcome, ReceiptEntry, UploadStatus, VisiblePayment, VisibleReceipt};
 use ledger::LedgerDescription;
 use node::SystemClock;
 use payments::{ImportReport, Issue, Outcome, PaymentReport, format_minor};
@@ -199,8 +199,11 @@ pub(super) fn receipt_list(receipts: Filtered<Vec<VisibleReceipt>>, limit: usize
     }
 }
 
-pub(super) fn receipt_page(page: Filtered<auth::ReceiptPage>, ledgers: &[LedgerDescription]) -> ReceiptPage {
-    let auth::ReceiptPage {
+pub(super) fn receipt_page(
+    page: Filtered<gateway::ReceiptPage>,
+    ledgers: &[LedgerDescription],
+) -> ReceiptPage {
+    let gateway::ReceiptPage {
         receipt,
         payments,
         has_more,

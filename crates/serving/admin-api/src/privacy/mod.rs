@@ -20,8 +20,10 @@ use api_types::privacy::{
     SetCardNumberRule, StoredLegalHold,
 };
 use api_types::values::{Decimal, Id, List, Uint64};
-use auth::Permission;
-use controls::privacy::{ACCOUNTS_PER_COMMAND_MAX, LegalHold, PrivacyAction, PrivacySetting, Retention};
+use controls_state::privacy::{
+    ACCOUNTS_PER_COMMAND_MAX, LegalHold, PrivacyAction, PrivacySetting, Retention,
+};
+use gateway::Permission;
 use ledger::AccountId;
 use privacy::Selection;
 
@@ -68,9 +70,9 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
 }
 
 async fn status(state: &ApiState, call: &Call) -> RestResult<PrivacyStatus> {
-    let service = state.gateway.privacy_service(call.auth_request())?;
+    let service = state.gateway.controls.privacy_service(call.auth_request())?;
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let (privacy, counts) = (controls.privacy(), service.erasure_counts());
@@ -133,6 +135,7 @@ async fn enable(state: ApiState, call: Call, mut input: Input<EnablePrivacy>) ->
     let replaces = body.parse()?.replace_lost_keys;
     state
         .gateway
+        .controls
         .enable_privacy(call.auth_request(), replaces == Some(true))
         .await?;
     status(&state, &call).await
@@ -140,9 +143,14 @@ async fn enable(state: ApiState, call: Call, mut input: Input<EnablePrivacy>) ->
 
 /// Changes a setting, and waits a while for a run of the retention job that the change makes due.
 async fn change(state: &ApiState, call: &Call, setting: PrivacySetting) -> RestResult<PrivacyStatus> {
-    state.gateway.set_privacy(call.auth_request(), setting).await?;
+    state
+        .gateway
+        .controls
+        .set_privacy(call.auth_request(), setting)
+        .await?;
     let done = state
         .gateway
+        .controls
         .privacy_service(call.auth_request())?
         .wait_until(|privacy| {
             let retention = privacy.retention();
@@ -157,7 +165,7 @@ async fn change(state: &ApiState, call: &Call, setting: PrivacySetting) -> RestR
 }
 
 async fn status_after_suspensions(state: &ApiState, call: &Call) -> RestResult<PrivacyStatus> {
-    let service = state.gateway.privacy_service(call.auth_request())?;
+    let service = state.gateway.controls.privacy_service(call.auth_request())?;
     crate::shared::wait_for_follow_up(call, service.wait_for_suspensions()).await;
     status(state, call).await
 }
@@ -246,16 +254,18 @@ async fn place_hold(
     }
     for account in &hold.accounts {
         gateway
+            .controls
             .compliance_account(call.auth_request(), AccountId(*account))
             .await?;
     }
-    let controls = gateway.controls(call.auth_request())?;
+    let controls = gateway.controls.controls(call.auth_request())?;
     if !controls
         .privacy()
         .holds()
         .any(|(known, (_, it))| *known == name && *it == hold)
     {
         gateway
+            .controls
             .record_privacy(call.auth_request(), PrivacyAction::PlaceHold { name, hold })
             .await?;
     }

@@ -1,6 +1,6 @@
 //! Keeps the lists in a transaction's text, such as a payroll, out of the export of one of its parties.
 
-use auth::{LabeledAccount, VisibleTransfer};
+use gateway::{LabeledAccount, VisibleTransfer};
 use ledger::TransferFlags;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;

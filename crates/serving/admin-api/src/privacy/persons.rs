@@ -4,7 +4,7 @@ use crate::privacy::inventory::{UnbookedTransfer, remains, unbooked_transfer};
 use crate::privacy::other_people::Identity;
 use crate::privacy::selection;
 use crate::shared::{invalid_field, page, user_name, wait_for_follow_up};
-use access::Access;
+use access_state::Access;
 use api::error::ApiError;
 use api::operations::RequiredNode::Writer;
 use api::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
@@ -15,13 +15,14 @@ use api::rest::reply::{RestResult, Untyped, json_response, rendered_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api::views;
+use api_types::privacy::ErasureStatus;
 use api_types::privacy::{
     CancelErasure, ErasePerson, ErasureList, PersonAccountStatus, PersonStatus, StoredErasure,
 };
 use api_types::values::{Decimal, Uint64};
 use api_types::versions::NameVersion;
-use auth::{LabeledAccount, Permission};
-use controls::privacy::{Erasure, ErasureStage, Privacy, PrivacyAction, PrivacySetting};
+use controls_state::privacy::{Erasure, ErasureStage, Privacy, PrivacyAction, PrivacySetting};
+use gateway::{LabeledAccount, Permission};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::AccountEntryFilter;
 use privacy::{Person, PersonAccount, Selection};
@@ -76,27 +77,24 @@ fn stored_erasure(access: &Access, account: u128, erasure: &Erasure) -> StoredEr
     }
 }
 
-const STATUSES: [&str; 4] = ["readable", "pending", "suppressed", "destroyed"];
-
-/// The account's position in [`STATUSES`].
-fn progress(person: &Person, account: &PersonAccount) -> usize {
+fn progress(person: &Person, account: &PersonAccount) -> ErasureStatus {
     match account.erasure.as_ref().map(|it| it.stage) {
-        None if !account.is_key_destroyed => 0,
-        _ if account.erasure.as_ref().is_some_and(|it| it.is_suspended) => 0,
-        Some(ErasureStage::Pending(_) | ErasureStage::Destroying) => 1,
-        _ if account.predates_privacy => 2,
+        None if !account.is_key_destroyed => ErasureStatus::Readable,
+        _ if account.erasure.as_ref().is_some_and(|it| it.is_suspended) => ErasureStatus::Readable,
+        Some(ErasureStage::Pending(_) | ErasureStage::Destroying) => ErasureStatus::Pending,
+        _ if account.predates_privacy => ErasureStatus::Suppressed,
         // A request that was in flight while privacy was enabled.
         _ if person.inventory.census.indestructible > 0
             && !person.accounts.iter().any(|it| it.predates_privacy) =>
         {
-            2
+            ErasureStatus::Suppressed
         }
-        _ => 3,
+        _ => ErasureStatus::Destroyed,
     }
 }
 
-fn as_operation<'a>(state: &ApiState, call: &'a Call, name: &str) -> auth::Request<'a> {
-    auth::Request {
+fn as_operation<'a>(state: &ApiState, call: &'a Call, name: &str) -> gateway::Request<'a> {
+    gateway::Request {
         action: state.operations.action_named(name),
         ..call.auth_request()
     }
@@ -106,7 +104,11 @@ async fn find(state: &ApiState, call: &Call, selection: &Selection) -> Result<Pe
     if selection.owner.is_none() && selection.accounts.is_empty() {
         return Err(invalid_field("owner", "is missing, and no account is named"));
     }
-    let person = state.gateway.person(call.auth_request(), selection).await?;
+    let person = state
+        .gateway
+        .controls
+        .person(call.auth_request(), selection)
+        .await?;
     match person.accounts.is_empty() {
         true => Err(ApiError::NotFound("owner")),
         false => Ok(person),
@@ -121,9 +123,10 @@ async fn labeled_accounts(
     let ids = person.accounts.iter().map(|it| it.account.id).collect();
     let found = state
         .gateway
+        .reads
         .lookup_accounts(as_operation(state, call, "lookupAccounts"), ids)
         .await?;
-    Ok(state.gateway.with_labels(found)?.into_inner().items)
+    Ok(state.gateway.reads.with_labels(found)?.into_inner().items)
 }
 
 async fn respond(state: &ApiState, call: &Call, selection: &Selection) -> RestResult<PersonStatus> {
@@ -138,7 +141,7 @@ async fn respond(state: &ApiState, call: &Call, selection: &Selection) -> RestRe
             ledger: it.account.ledger.0,
             name: Some(labeled.label.name).filter(|name| !name.is_empty()),
             has_balance: it.account.balances.debits_posted != it.account.balances.credits_posted,
-            status: STATUSES[progress(&person, it)].to_owned(),
+            status: progress(&person, it),
             obstacle: it
                 .obstacle
                 .as_ref()
@@ -149,13 +152,12 @@ async fn respond(state: &ApiState, call: &Call, selection: &Selection) -> RestRe
                 .map(|erasure| stored_erasure(&access, it.account.id.0, erasure)),
         });
     json_response(&PersonStatus {
-        status: STATUSES[person
+        status: person
             .accounts
             .iter()
             .map(|it| progress(&person, it))
             .min()
-            .unwrap_or(0)]
-        .to_owned(),
+            .unwrap_or(ErasureStatus::Readable),
         accounts: accounts.collect(),
         transfers_with_text: Uint64(person.inventory.census.transfers),
         shared_transfers: Uint64(person.inventory.census.shared_transfers),
@@ -214,11 +216,16 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
     let person = find(&state, &call, &selection_from_query(owner, account_ids)?).await?;
     if state
         .gateway
+        .controls
         .controls(call.auth_request())?
         .privacy()
         .keys()
         .is_some()
-        && !state.gateway.privacy_service(call.auth_request())?.has_keys()
+        && !state
+            .gateway
+            .controls
+            .privacy_service(call.auth_request())?
+            .has_keys()
     {
         return Err(ApiError::AccountKeysUnavailable);
     }
@@ -251,9 +258,10 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
         let request = as_operation(&state, &call, "queryTransfers");
         let found = state
             .gateway
+            .reads
             .query_transfers(request, Some(sides), filter)
             .await?;
-        let found = state.gateway.with_payment_facts(request, found);
+        let found = state.gateway.reads.with_payment_facts(request, found);
         let found = found.await?.into_inner();
         (position, after) = match found.items.last().filter(|_| found.next.is_some()) {
             Some(last) => (position, last.transfer.timestamp.0),
@@ -278,7 +286,7 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
         accounts.collect::<Result<Vec<_>, _>>()?,
         (position < person.accounts.len()).then(|| format!("{position}-{after}")),
     );
-    let service = state.gateway.privacy_service(call.auth_request())?;
+    let service = state.gateway.controls.privacy_service(call.auth_request())?;
     let unbooked = person.inventory.unbooked.iter().filter(|_| next_page.is_none());
     let unbooked_transfers = unbooked
         .map(|it| unbooked_transfer(service, &identity, it))
@@ -305,6 +313,7 @@ async fn earlier_names(
         let id = account.view.account.id;
         let versions = state
             .gateway
+            .reads
             .label_versions(call.auth_request(), id, 1..usize::MAX)
             .await?;
         names.extend(
@@ -350,7 +359,7 @@ async fn erase(state: ApiState, call: Call, mut input: Input<ErasePerson>) -> Re
             shared_transfers: person.inventory.census.shared_transfers,
             hold_revision: person.hold_revision,
         };
-        gateway.set_privacy(call.auth_request(), setting).await?;
+        gateway.controls.set_privacy(call.auth_request(), setting).await?;
     }
     let is_settled = |privacy: &Privacy| {
         let now = gateway.ledger_time().0;
@@ -364,6 +373,7 @@ async fn erase(state: ApiState, call: Call, mut input: Input<ErasePerson>) -> Re
     wait_for_follow_up(
         &call,
         gateway
+            .controls
             .privacy_service(call.auth_request())?
             .wait_until(is_settled),
     )
@@ -392,6 +402,7 @@ async fn cancel(state: ApiState, call: Call, mut input: Input<CancelErasure>) ->
     if !accounts.is_empty() {
         state
             .gateway
+            .controls
             .record_privacy(call.auth_request(), PrivacyAction::CancelErasure(accounts))
             .await?;
     }
@@ -402,9 +413,9 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<ErasureLi
     let values = params::parse_query(input.uri.query(), &["open", "offset"])?;
     let [open, offset] = params::given(&values);
     let only_open = params::flag("open", open)?;
-    state.gateway.privacy_service(call.auth_request())?;
+    state.gateway.controls.privacy_service(call.auth_request())?;
     let (controls, access) = (
-        state.gateway.controls(call.auth_request())?,
+        state.gateway.controls.controls(call.auth_request())?,
         state.gateway.access(),
     );
     let privacy = controls.privacy();

@@ -4,13 +4,14 @@ use super::fiscal::{self, Source, Statement};
 use super::sections;
 use super::settings::rate_view;
 use super::translation::Rate;
+use access_state::PROBE_LEDGER;
 use api::error::ApiError;
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::reports::{ExchangeRate, FinancialReport, PriorPeriod, ReportKind, ReportSection};
 use api_types::values::{SignedDecimal, Uint64};
-use auth::{LedgerFigures, Movement, PROBE_LEDGER, ReportScope};
-use compliance::{AccountingCalendar, CodeTotals};
+use compliance_jobs::{AccountingCalendar, CodeTotals};
+use gateway::{LedgerFigures, Movement, ReportScope};
 use jiff::ToSpan;
 use ledger::{LedgerDescription, LedgerId, TimestampNs};
 use std::collections::BTreeMap;
@@ -66,7 +67,7 @@ impl<'a> Columns<'a> {
                     "this period has no reporting currency; see `shanraq report settings`".to_owned(),
                 )
             })?;
-            let mut ledgers = gateway.ledgers(request).await?.into_inner();
+            let mut ledgers = gateway.reads.ledgers(request).await?.into_inner();
             // A ledger without a description may get a currency later, so it is refused instead of left out.
             ledgers.retain(|it| it.ledger != PROBE_LEDGER && (!it.currency.is_empty() || it.name.is_empty()));
             // The standard comes first, so that no later ledger can change a closed period's decimals.
@@ -77,7 +78,7 @@ impl<'a> Columns<'a> {
                 .map(|it| it.scale);
             (ledgers, currency, standard.or(own).unwrap_or(2))
         } else {
-            let description = gateway.report_ledger(request, scope.ledger).await?;
+            let description = gateway.reads.report_ledger(request, scope.ledger).await?;
             let (currency, scale) = (description.currency.clone(), description.scale);
             (
                 vec![LedgerDescription {
@@ -117,6 +118,7 @@ impl<'a> Columns<'a> {
         for ledger in &self.ledgers {
             let (gateway, request) = (&self.state.gateway, self.call.auth_request());
             report.differs_from_seal |= gateway
+                .reads
                 .differs_from_seal(request, ledger.ledger, prior.to)
                 .await?;
         }
@@ -165,6 +167,7 @@ impl<'a> Columns<'a> {
         let figures = self
             .state
             .gateway
+            .reads
             .ledger_figures(self.call.auth_request(), ledger, cuts);
         let mut figures = figures.await?.into_inner();
         known.append(&mut figures.totals);

@@ -8,9 +8,9 @@ use super::sections::{ALL, Line, Sums, entry_of, too_large, type_of};
 use super::translation::Rate;
 use api::error::ApiError;
 use api_types::reports::{LineRole, UNCLASSIFIED};
-use auth::LedgerFigures;
-use compliance::Posted;
-use controls::compliance::ChartEntry;
+use compliance_jobs::Posted;
+use controls_state::compliance::ChartEntry;
+use gateway::LedgerFigures;
 use ledger::TimestampNs;
 use std::collections::BTreeMap;
 

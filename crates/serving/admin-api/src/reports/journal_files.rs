@@ -1,6 +1,7 @@
 //! Handlers that preview and book a CSV file of journal entries.
 
 use crate::payment_files::refuse_card_numbers;
+use access_state::PROBE_LEDGER;
 use api::error::ApiError;
 use api::operations::RequiredNode::{Reader, Writer};
 use api::operations::{Operation, RestBinding};
@@ -13,10 +14,8 @@ use api::service::reference::check_reference;
 use api::service::state::ApiState;
 use api_types::journal_files::{EntryStatus, JournalFile, JournalFileEntry, JournalFilePosting};
 use api_types::values::{Decimal, SignedDecimal};
-use auth::{
-    AccountQuery, EntryOutcome, Gateway, JournalEntry, PROBE_LEDGER, PaymentText, Permission, Request, action,
-};
 use aws_lc_rs::digest::{Context, SHA256};
+use gateway::{AccountQuery, EntryOutcome, Gateway, JournalEntry, PaymentText, Permission, Request, action};
 use history::Filter;
 use ledger::{
     Account, AccountFlags, AccountId, Code, LedgerDescription, LedgerId, Posting, Side, SignedAmount,
@@ -50,6 +49,7 @@ async fn preview(state: ApiState, call: Call, input: Input<FileBody>) -> RestRes
         file,
         state
             .gateway
+            .writes
             .book_journal(call.auth_request(), &entries, true)
             .await?,
     )
@@ -69,6 +69,7 @@ async fn book(state: ApiState, call: Call, input: Input<FileBody>) -> RestResult
         file,
         state
             .gateway
+            .writes
             .book_journal(call.auth_request(), &entries, false)
             .await?,
     )
@@ -119,7 +120,7 @@ async fn read(
     let mut resolver = Resolver {
         gateway,
         request,
-        ledgers: gateway.ledgers(request).await?.into_inner(),
+        ledgers: gateway.reads.ledgers(request).await?.into_inner(),
         known: HashMap::new(),
     };
     let (mut entries, mut views, mut digest) = (Vec::new(), Vec::new(), Context::new(&SHA256));
@@ -299,7 +300,11 @@ impl Resolver<'_> {
     }
 
     /// An id needs its `#`, so that a mistyped code never selects an account by id.
-    async fn candidates(&self, text: &str, ledger: LedgerId) -> Result<Vec<auth::LabeledAccount>, ApiError> {
+    async fn candidates(
+        &self,
+        text: &str,
+        ledger: LedgerId,
+    ) -> Result<Vec<gateway::LabeledAccount>, ApiError> {
         let query = AccountQuery {
             text: text.to_owned(),
             id: text
@@ -312,6 +317,7 @@ impl Resolver<'_> {
         };
         let mut found = self
             .gateway
+            .reads
             .search_accounts(self.request, query)
             .await?
             .accounts
@@ -324,8 +330,8 @@ impl Resolver<'_> {
                 limit: CANDIDATES_MAX,
                 ..Filter::default()
             };
-            let with_code = self.gateway.query_accounts(self.request, filter).await?;
-            found.extend(self.gateway.with_labels(with_code)?.into_inner().items);
+            let with_code = self.gateway.reads.query_accounts(self.request, filter).await?;
+            found.extend(self.gateway.reads.with_labels(with_code)?.into_inner().items);
         }
         Ok(found)
     }

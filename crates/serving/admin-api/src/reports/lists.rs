@@ -8,10 +8,10 @@ use api::service::page::INVALID_PAGE_TOKEN;
 use api::service::state::ApiState;
 use api_types::reports::{EntryAuthors, FinancialReport, ReportEntry, ReportKind, ReportParty};
 use api_types::values::{Decimal, Uint64};
-use auth::{Authors, DatedEntry, ReportCursor};
-use compliance::AccountingCalendar;
-use controls::accounting_dates::is_closing_entry;
-use controls::compliance::ChartEntry;
+use compliance_jobs::AccountingCalendar;
+use controls_state::accounting_dates::is_closing_entry;
+use controls_state::compliance::ChartEntry;
+use gateway::{Authors, DatedEntry, ReportCursor};
 use ledger::{TimestampNs, TransferId};
 
 pub(super) fn parse_cursor(text: &str, is_by_date: bool) -> Result<ReportCursor, ApiError> {
@@ -54,7 +54,7 @@ pub(super) async fn fill(
         .then(|| calendar.before_fiscal_year(scope.from, scope.to));
     let chart = calendar.compliance().chart_at(scope.to.0);
     if kind == ReportKind::GeneralLedger {
-        let page = gateway.report_entries(request, scope).await?.into_inner();
+        let page = gateway.reads.report_entries(request, scope).await?.into_inner();
         report.restricted = page.is_restricted;
         report.next_page = page.next.map(cursor_text);
         for entry in &page.items {
@@ -64,7 +64,7 @@ pub(super) async fn fill(
                 .push(entry_view(calendar, query.is_fiscal.then_some(chart), entry));
         }
         if query.has_authors {
-            let mut authors = gateway.entry_authors(request, &page.items).await;
+            let mut authors = gateway.reads.entry_authors(request, &page.items).await;
             for entry in &mut report.entries {
                 let found = authors.remove(&TransferId(entry.transfer_id.0));
                 entry.authors = found.map(|Authors { maker, approver }| EntryAuthors { maker, approver });
@@ -74,7 +74,7 @@ pub(super) async fn fill(
             return Ok(());
         }
     }
-    let page = gateway.account_movements(request, scope).await?;
+    let page = gateway.reads.account_movements(request, scope).await?;
     report.restricted |= page.is_restricted;
     report.next_page = report.next_page.take().or(page.next.map(cursor_text));
     let lines = sections::classify(kind, chart, &page.items)?;

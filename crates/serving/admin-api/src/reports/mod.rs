@@ -10,9 +10,8 @@ mod translation;
 
 use crate::shared::parse_accounting_period;
 use api::error::ApiError;
-use api::operations::Operation;
 use api::operations::RequiredNode::Reader;
-use api::operations::RestBinding;
+use api::operations::{Operation, RestBinding};
 use api::rest::endpoint::Endpoint;
 use api::rest::input::Input;
 use api::rest::params;
@@ -21,8 +20,8 @@ use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::reports::{FinancialReport, ReportKind};
 use api_types::values::Uint64;
-use auth::{Permission, ReportScope, action};
 use columns::{Columns, Span};
+use gateway::{Permission, ReportScope, action};
 use ledger::{AccountId, Code, LedgerId};
 
 #[rustfmt::skip]
@@ -150,11 +149,12 @@ async fn get_report(state: ApiState, call: Call, input: Input) -> RestResult<Fin
         ..
     } = query;
     let (gateway, request) = (&state.gateway, call.auth_request());
-    let calendar = gateway.accounting_calendar()?;
+    let calendar = gateway.reads.accounting_calendar()?;
     let columns = Box::pin(Columns::new(&state, &call, &calendar, kind, &scope, is_fiscal)).await?;
     let mut differs_from_seal = false;
     for ledger in &columns.ledgers {
         differs_from_seal |= gateway
+            .reads
             .differs_from_seal(request, ledger.ledger, scope.to)
             .await?;
     }

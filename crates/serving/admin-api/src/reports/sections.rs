@@ -3,9 +3,9 @@
 use api::error::ApiError;
 use api_types::reports::{LineRole, ReportAmounts, ReportKind, ReportLine, ReportSection, UNCLASSIFIED};
 use api_types::values::{Decimal, SignedDecimal};
-use auth::Movement;
-use compliance::Posted;
-use controls::compliance::ChartEntry;
+use compliance_jobs::Posted;
+use controls_state::compliance::ChartEntry;
+use gateway::Movement;
 use ledger::{AccountId, SignedAmount};
 
 /// With totals up to this, no sum over all account codes overflows.

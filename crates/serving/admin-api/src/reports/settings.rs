@@ -14,8 +14,8 @@ use api::service::state::ApiState;
 use api_types::reports::{
     ACCOUNT_TYPES, AccountingSettings, ChartAccount, ChartOfAccounts, ExchangeRate, ExchangeRates,
 };
-use auth::{Permission, action};
-use controls::compliance::{self as stored, ChartEntry, ComplianceSetting};
+use controls_state::compliance::{self as stored, ChartEntry, ComplianceSetting};
+use gateway::{Permission, action};
 use jiff::civil::Date;
 use ledger::TimestampNs;
 use payments::accounting_files::CHART_CODES_MAX;
@@ -69,7 +69,7 @@ fn chart_view(chart: &[ChartEntry]) -> ChartOfAccounts {
 async fn get_chart(state: ApiState, call: Call, input: Input) -> RestResult<ChartOfAccounts> {
     params::parse_query(input.uri.query(), &[])?;
     state.gateway.require_all_books(call.auth_request())?;
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     json_response(&chart_view(controls.compliance().chart()))
 }
 
@@ -132,6 +132,7 @@ async fn set_chart(
     let view = chart_view(&chart);
     state
         .gateway
+        .controls
         .set_compliance(call.auth_request(), ComplianceSetting::Chart(chart))
         .await?;
     json_response(&view)
@@ -159,7 +160,7 @@ fn parse_day(text: &str) -> Option<Date> {
 async fn get_settings(state: ApiState, call: Call, input: Input) -> RestResult<AccountingSettings> {
     params::parse_query(input.uri.query(), &[])?;
     state.gateway.require_all_books(call.auth_request())?;
-    let controls = state.gateway.controls(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
     json_response(&settings_view(controls.compliance().accounting()))
 }
 
@@ -190,8 +191,9 @@ async fn set_settings(
         bank_name: body.bank_name.map(|it| it.0).filter(|it| !it.trim().is_empty()),
     };
     let view = settings_view(&settings);
-    if *gateway.controls(request)?.compliance().accounting() != settings {
+    if *gateway.controls.controls(request)?.compliance().accounting() != settings {
         gateway
+            .controls
             .set_compliance(request, ComplianceSetting::Accounting(settings))
             .await?;
     }
@@ -209,7 +211,7 @@ pub(super) fn rate_view(rate: &stored::ExchangeRate) -> ExchangeRate {
 async fn list_rates(state: ApiState, call: Call, input: Input) -> RestResult<ExchangeRates> {
     let [day] = params::parse_query(input.uri.query(), &["day"])?;
     state.gateway.require_all_books(call.auth_request())?;
-    let calendar = state.gateway.accounting_calendar()?;
+    let calendar = state.gateway.reads.accounting_calendar()?;
     let day = day.as_deref().map_or(Some(Date::MAX), parse_day);
     let day = day.ok_or_else(|| ApiError::invalid_parameter("day", "must be a day such as 2026-11-30"))?;
     let TimestampNs(end) = calendar.end_of(day);
@@ -236,7 +238,7 @@ async fn set_rates(
             format!("must have at most {RATES_PER_REQUEST_MAX} items"),
         ));
     }
-    let controls = gateway.controls(request)?;
+    let controls = gateway.controls.controls(request)?;
     let Some(into) = &controls.compliance().accounting().reporting_currency else {
         return Err(ApiError::ComplianceRefused(
             "set a reporting currency before its rates".to_owned(),
@@ -277,6 +279,7 @@ async fn set_rates(
     rates.retain(|it| !controls.compliance().has_rate(it));
     if !rates.is_empty() {
         gateway
+            .controls
             .set_compliance(request, ComplianceSetting::Rates(rates))
             .await?;
     }

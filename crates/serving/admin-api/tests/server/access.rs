@@ -1,7 +1,10 @@
 //! Authentication and authorization over both protocols, against a real node.
 
+mod policies;
+mod roles;
+
 use crate::support::{HttpResponse, Server};
-use auth::bootstrap_message;
+use gateway::bootstrap_message;
 use serde_json::{Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
 use tonic::{Code, Request};
@@ -272,110 +275,6 @@ async fn a_key_has_its_owners_roles_until_it_is_revoked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn policies_restrict_ledgers_amounts_and_reads() {
-    let server = Server::start().await;
-    let root_key = enable_authentication(&server).await;
-    for ledger in [1, 2] {
-        send_as(&server, &root_key, "POST", "/v1/accounts", accounts_body(ledger))
-            .await
-            .ok();
-    }
-    let policies = r#"permit (principal in Role::"branch", action in [Action::"post", Action::"read_books"], resource == Ledger::"1");
-        forbid (principal in Role::"branch", action, resource) when { context.amount > 1000 };"#;
-    let body = json!({ "policies": policies });
-    send_as(&server, &root_key, "PUT", "/v1/access/policies", body)
-        .await
-        .ok();
-    let branch_key = create_service_account(&server, &root_key, "branch-7", &["branch"]).await;
-    for (id, ledger, amount, status) in [(1, 1, 1000, 200), (2, 1, 1001, 403), (3, 2, 5, 403)] {
-        let response = send_as(
-            &server,
-            &branch_key,
-            "POST",
-            "/v1/transfers",
-            transfer_body(id, ledger, amount),
-        )
-        .await;
-        assert_eq!(response.status, status, "{}", response.text());
-    }
-    // The branch cannot post a hold above its limit, even one that an administrator placed.
-    let mut hold = transfer_body(4, 1, 5_000);
-    hold["transfers"][0]["flags"] = json!(["pending"]);
-    send_as(&server, &root_key, "POST", "/v1/transfers", hold)
-        .await
-        .ok();
-    let post = json!({ "transfers": [{ "id": "5", "pending_id": "4", "flags": ["post_pending_transfer"] }] });
-    assert_eq!(
-        send_as(&server, &branch_key, "POST", "/v1/transfers", post)
-            .await
-            .status,
-        403
-    );
-    let lookup = |ids: Value| {
-        send_as(
-            &server,
-            &branch_key,
-            "POST",
-            "/v1/accounts/lookup",
-            json!({ "ids": ids }),
-        )
-    };
-    let found = lookup(json!(["10", "20", "11", "21"])).await.ok();
-    let ids: Vec<_> = found["accounts"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|it| it["id"].clone())
-        .collect();
-    assert_eq!(ids, ["10", "11"]);
-    assert_eq!(
-        send_as(&server, &branch_key, "GET", "/v1/accounts/20", Value::Null)
-            .await
-            .status,
-        404
-    );
-    assert_eq!(
-        send_as(
-            &server,
-            &branch_key,
-            "GET",
-            "/v1/accounts/20/balance",
-            Value::Null
-        )
-        .await
-        .status,
-        404
-    );
-    assert_eq!(
-        send_as(
-            &server,
-            &branch_key,
-            "GET",
-            "/v1/ledgers/2/trial-balance",
-            Value::Null
-        )
-        .await
-        .status,
-        403
-    );
-    assert_eq!(
-        send_as(
-            &server,
-            &branch_key,
-            "GET",
-            "/v1/ledgers/1/trial-balance",
-            Value::Null
-        )
-        .await
-        .status,
-        200
-    );
-    let invalid = json!({ "policies": "permit (principal, action, resource) when { context.amont > 1 };" });
-    let refused = send_as(&server, &root_key, "PUT", "/v1/access/policies", invalid).await;
-    assert_eq!(refused.problem(400)["pointer"], "/policies");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn grpc_accepts_the_same_keys() {
     let server = Server::start().await;
     let root_key = enable_authentication(&server).await;
@@ -399,192 +298,6 @@ async fn grpc_accepts_the_same_keys() {
         with_key(&viewer_key).map(|lookup| wire::v1::CancelTransfersRequest { ids: lookup.ids }),
     );
     assert_eq!(denied.await.unwrap_err().code(), Code::PermissionDenied);
-}
-
-/// The permissions of each built-in role, restated independently of the policies.
-const ROLE_PERMISSIONS: [(&str, &[&str]); 9] = [
-    ("viewer", &["read_books"]),
-    ("teller", &["read_books", "post", "manage_webhooks"]),
-    (
-        "accountant",
-        &[
-            "read_books",
-            "post",
-            "manage_accounts",
-            "close_books",
-            "manage_webhooks",
-        ],
-    ),
-    (
-        "compliance_officer",
-        &[
-            "read_books",
-            "compliance",
-            "close_books",
-            "privacy",
-            "read_controls",
-        ],
-    ),
-    ("approver", &["read_books", "review", "approve"]),
-    ("operator", &["watch", "operate", "manage_webhooks", "replay"]),
-    (
-        "security_officer",
-        &[
-            "watch",
-            "read_access",
-            "manage_access",
-            "review",
-            "read_audit",
-            "read_controls",
-        ],
-    ),
-    (
-        "auditor",
-        &[
-            "read_books",
-            "watch",
-            "read_access",
-            "review",
-            "read_audit",
-            "read_controls",
-            "getScreening",
-            "listLimits",
-            "listFreezes",
-            "getMonitoringRules",
-            "listComplianceCases",
-            "getComplianceCase",
-            "listClearances",
-            "getPrivacy",
-            "listErasures",
-            "listWebhooks",
-            "getWebhook",
-        ],
-    ),
-    (
-        "administrator",
-        &[
-            "read_books",
-            "replay",
-            "post",
-            "manage_accounts",
-            "manage_webhooks",
-            "watch",
-            "operate",
-            "read_access",
-            "manage_access",
-            "review",
-            "approve",
-            "read_audit",
-            "compliance",
-            "close_books",
-            "privacy",
-            "read_controls",
-        ],
-    ),
-];
-
-#[tokio::test(flavor = "multi_thread")]
-async fn each_role_can_call_exactly_its_rest_operations() {
-    let server = Server::start().await;
-    let root_key = enable_authentication(&server).await;
-    let document: Value = serde_json::from_str(admin_api::openapi_json()).unwrap();
-    let mut keys = Vec::new();
-    for (role, permissions) in ROLE_PERMISSIONS {
-        let key = create_service_account(&server, &root_key, &role.replace('_', "-"), &[role]).await;
-        keys.push((role, permissions, key));
-    }
-    let (mut sent_count, mut denied_count) = (0, 0);
-    for (path, methods) in document["paths"].as_object().unwrap() {
-        for (method, operation) in methods.as_object().unwrap() {
-            let permission = operation["x-permission"].as_str().unwrap();
-            let target = path
-                .replace("{id}", "1")
-                .replace("{ledger}", "1")
-                .replace("{cutoff}", "1")
-                .replace("{source}", "un")
-                .replace("{name}", "nobody");
-            for (role, permissions, key) in &keys {
-                let response = send_as(
-                    &server,
-                    key,
-                    &method.to_uppercase(),
-                    &target,
-                    json!({ "unknown": 1 }),
-                )
-                .await;
-                let is_allowed = matches!(permission, "nothing" | "own_access")
-                    || permissions.iter().any(|name| operation["operationId"] == *name)
-                    || permissions.contains(&permission)
-                        && (!matches!(
-                            operation["operationId"].as_str(),
-                            Some("proveTransfer" | "getMappingHistory")
-                        ) || permissions.contains(&"read_books"));
-                assert_eq!(
-                    response.status != 403,
-                    is_allowed,
-                    "{role}: {method} {path}: {}",
-                    response.text()
-                );
-                assert_ne!(
-                    (response.status, permission == "nothing"),
-                    (401, false),
-                    "{role}: {method} {path}"
-                );
-                sent_count += 1;
-                denied_count += u32::from(!is_allowed);
-            }
-        }
-    }
-    assert!(
-        sent_count > 8 * 35 && denied_count > 100,
-        "{sent_count} {denied_count}"
-    );
-}
-
-/// The operation id of a gRPC method.
-pub fn operation_id_of(method: &str) -> String {
-    match method {
-        "AccountBalance" => "getAccountBalance".to_owned(),
-        "Placement" => "getPlacement".to_owned(),
-        method => method[..1].to_lowercase() + &method[1..],
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn each_role_can_call_exactly_its_grpc_methods() {
-    let server = Server::start().await;
-    let root_key = enable_authentication(&server).await;
-    let proto_source = include_str!("../../../../shanraq-wire/proto/shanraq/v1/ledger.proto");
-    let methods = proto_source
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("rpc ")?.split('(').next());
-    let methods: Vec<&str> = methods.collect();
-    let actions = admin_api::policy_actions();
-    let channel = tonic::transport::Endpoint::from_shared(format!("http://{}", server.address)).unwrap();
-    let mut client = tonic::client::Grpc::new(channel.connect().await.unwrap());
-    for (role, permissions) in ROLE_PERMISSIONS {
-        let key = create_service_account(&server, &root_key, &role.replace('_', "-"), &[role]).await;
-        for method in &methods {
-            let operation = operation_id_of(method);
-            let permission = actions
-                .iter()
-                .find(|action| action.name == operation)
-                .unwrap()
-                .permission;
-            let mut request = Request::new(tokio_stream::empty());
-            request
-                .metadata_mut()
-                .insert("authorization", format!("Bearer {key}").parse().unwrap());
-            client.ready().await.unwrap();
-            let path = format!("/shanraq.v1.Ledger/{method}").parse().unwrap();
-            let codec = tonic_prost::ProstCodec::<LookupRequest, LookupRequest>::default();
-            let response = client.streaming(request, path, codec).await;
-            // An authorized caller gets either an empty-request error or no error.
-            let is_denied = response.is_err_and(|status| status.code() == Code::PermissionDenied);
-            let is_allowed = permission == "nothing" || permissions.contains(&permission);
-            assert_eq!(!is_denied, is_allowed, "{role}: {method}");
-        }
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -687,78 +400,6 @@ async fn a_forwarded_request_is_limited_by_its_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_amount_limit_applies_to_holds_and_to_reads() {
-    let server = Server::start().await;
-    let root_key = enable_authentication(&server).await;
-    send_as(&server, &root_key, "POST", "/v1/accounts", accounts_body(1))
-        .await
-        .ok();
-    let policies =
-        r#"forbid (principal in Role::"teller", action, resource) when { context.amount > 1000 };"#;
-    let body = json!({ "policies": policies });
-    send_as(&server, &root_key, "PUT", "/v1/access/policies", body)
-        .await
-        .ok();
-    let teller_key = create_service_account(&server, &root_key, "till", &["teller"]).await;
-    let mut hold = transfer_body(4, 1, 5_000);
-    hold["transfers"][0]["flags"] = json!(["pending"]);
-    send_as(&server, &root_key, "POST", "/v1/transfers", hold.clone())
-        .await
-        .ok();
-    // Resending the hold's id with a smaller amount does not bypass the limit.
-    let mut disguised = hold;
-    disguised["transfers"][0]["amount"] = json!("1");
-    let post = json!({ "id": "5", "pending_id": "4", "flags": ["post_pending_transfer"] });
-    disguised["transfers"].as_array_mut().unwrap().push(post);
-    assert_eq!(
-        send_as(&server, &teller_key, "POST", "/v1/transfers", disguised)
-            .await
-            .status,
-        403
-    );
-    // Neither does naming a hold that could be created during authorization.
-    let post_of_unknown_hold =
-        json!({ "transfers": [{ "id": "6", "pending_id": "99", "flags": ["post_pending_transfer"] }] });
-    assert_eq!(
-        send_as(
-            &server,
-            &teller_key,
-            "POST",
-            "/v1/transfers",
-            post_of_unknown_hold
-        )
-        .await
-        .status,
-        403
-    );
-    let third_account = json!({ "accounts": [{ "id": "12", "ledger": 1, "code": 1 }] });
-    send_as(&server, &root_key, "POST", "/v1/accounts", third_account)
-        .await
-        .ok();
-    let posting = |account: &str, side: &str, amount: &str| json!({ "account_id": account, "ledger": 1, "side": side, "amount": amount });
-    let postings = [
-        posting("10", "debit", "5000"),
-        posting("12", "debit", "7"),
-        posting("11", "credit", "5007"),
-    ];
-    let transaction = json!({ "id": "700", "code": 1, "postings": postings });
-    send_as(&server, &root_key, "POST", "/v1/transactions", transaction)
-        .await
-        .ok();
-    let path = "/v1/transactions/700";
-    assert_eq!(
-        send_as(&server, &root_key, "GET", path, Value::Null).await.status,
-        200
-    );
-    assert_eq!(
-        send_as(&server, &teller_key, "GET", path, Value::Null)
-            .await
-            .status,
-        404
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn the_member_proof_allows_operating_nodes_but_not_booking() {
     let server = Server::start().await;
     let root_key = enable_authentication(&server).await;
@@ -773,4 +414,13 @@ async fn the_member_proof_allows_operating_nodes_but_not_booking() {
     };
     assert_eq!(post("/cluster/activate", json!({})).await, 200);
     assert_eq!(post("/v1/transfers", transfer_body(1, 1, 5)).await, 401);
+}
+
+/// The operation id of a gRPC method.
+pub fn operation_id_of(method: &str) -> String {
+    match method {
+        "AccountBalance" => "getAccountBalance".to_owned(),
+        "Placement" => "getPlacement".to_owned(),
+        method => method[..1].to_lowercase() + &method[1..],
+    }
 }

@@ -1,13 +1,11 @@
 //! Passkey login against a real node, with software authenticators. The binary's tests cover a real browser.
 
-mod authenticator;
-
 use crate::access::{enable_authentication, send_as};
 use crate::login::{
     PASSWORD, create_invitation, create_invited_user, json_str, key_status, log_in, set_up_login, totp_code,
 };
 use crate::support::{HttpResponse, Server};
-use authenticator::Device;
+use harness::authenticator::Device;
 use serde_json::{Value, json};
 
 fn new_device(server: &Server, number: u8) -> Device {

@@ -2,7 +2,7 @@
 
 use crate::access::{create_service_account, enable_authentication, send_as};
 use crate::support::{HttpResponse, Server};
-use auth::recovery_message;
+use gateway::recovery_message;
 use ledger::TimestampNs;
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

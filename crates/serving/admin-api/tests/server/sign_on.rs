@@ -1,7 +1,6 @@
 //! Users and service accounts authenticated by a real identity provider.
 
-use harness::provider;
-use harness::user_agent as browser;
+use harness::{provider, user_agent as browser};
 
 use crate::access::{enable_authentication, send_as};
 use crate::support::{HttpResponse, Server};
@@ -138,7 +137,7 @@ async fn a_command_line_client_redeems_its_ticket_only_with_its_verifier() {
     let (server, provider) = (Server::start().await, Provider::start());
     let root_key = enable_authentication(&server).await;
     trust_issuer(&server, &root_key, &provider, json!({ "adds_people": true })).await;
-    let query = format!("?port=4242&challenge={}", auth::login::challenge(VERIFIER));
+    let query = format!("?port=4242&challenge={}", gateway::login::challenge(VERIFIER));
     let callback = sign_on(&server, "anna", &query).await;
     assert_eq!(callback.status, 303, "{}", callback.text());
     let ticket = callback

@@ -2,11 +2,11 @@
 
 use super::{ApiError, ErrorLocation};
 use audit::AuditError;
-use auth::AuthError;
-use compliance::ComplianceError;
-use controls::Refusal;
-use controls::compliance::ComplianceRefusal;
-use controls::privacy::PrivacyRefusal;
+use compliance_jobs::ComplianceError;
+use controls_state::Refusal;
+use controls_state::compliance::ComplianceRefusal;
+use controls_state::privacy::PrivacyRefusal;
+use gateway::AuthError;
 use history::FilterError;
 use node::{ReadError, SubmitError};
 use payments::PaymentsError;

@@ -162,3 +162,9 @@ fn the_retry_delay_appears_in_header_body_and_trailer() {
     assert_eq!(error.to_problem().retry_after_ms, Some(1_500));
     assert_eq!(error.into_response().headers()[header::RETRY_AFTER], "2");
 }
+
+#[test]
+fn the_monitoring_services_refuse_plaintext_in_the_same_words() {
+    let problem = serde_json::to_string(&ApiError::TlsRequired.to_problem()).unwrap();
+    assert_eq!(problem, http_server::TLS_REQUIRED_PROBLEM);
+}

@@ -7,11 +7,11 @@ pub use views::{Event, EventPage, history_gap};
 use crate::error::ApiError;
 use crate::service::state::ApiState;
 use crate::service::time;
-use auth::{AuthError, EVENT_TYPES, EventCursor, EventQuery};
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::StatusCode;
 use futures::future::{select_all, try_join_all};
+use gateway::{AuthError, EVENT_TYPES, EventCursor, EventQuery};
 use node::ShardId;
 use std::time::{Duration, Instant};
 
@@ -74,7 +74,7 @@ fn join(positions: &[impl ToString]) -> String {
 /// A page of the events of these shards. Cancel safe.
 pub async fn read(
     state: &ApiState,
-    request: auth::Request<'_>,
+    request: gateway::Request<'_>,
     shards: &[ShardId],
     cursor: &str,
     query: EventQuery<'_>,
@@ -85,7 +85,7 @@ pub async fn read(
 /// Like [`read`], but an unreachable shard keeps its position, so that a later page has its events.
 pub async fn read_reachable(
     state: &ApiState,
-    request: auth::Request<'_>,
+    request: gateway::Request<'_>,
     shards: &[ShardId],
     cursor: &str,
     query: EventQuery<'_>,
@@ -95,7 +95,7 @@ pub async fn read_reachable(
 
 async fn read_merged(
     state: &ApiState,
-    request: auth::Request<'_>,
+    request: gateway::Request<'_>,
     shards: &[ShardId],
     cursor: &str,
     query: EventQuery<'_>,
@@ -164,7 +164,7 @@ fn merge(starts: &[EventCursor], pages: Vec<EventPage>, limit: usize) -> EventPa
 
 async fn read_or_skip(
     state: &ApiState,
-    request: auth::Request<'_>,
+    request: gateway::Request<'_>,
     shard: ShardId,
     position: EventCursor,
     query: EventQuery<'_>,
@@ -192,7 +192,7 @@ async fn read_or_skip(
 
 async fn read_shard(
     state: &ApiState,
-    request: auth::Request<'_>,
+    request: gateway::Request<'_>,
     shard: ShardId,
     position: EventCursor,
     query: EventQuery<'_>,
@@ -200,7 +200,12 @@ async fn read_shard(
     if shard != state.gateway.shard() {
         return read_other_shard(state, request, shard, position, query).await;
     }
-    let page = state.gateway.events(request, position, query).await?.into_inner();
+    let page = state
+        .gateway
+        .reads
+        .events(request, position, query)
+        .await?
+        .into_inner();
     let events = page.events.into_iter().map(|event| Event::new(shard, event));
     Ok(EventPage {
         events: events.collect::<Result<_, _>>()?,
@@ -212,7 +217,7 @@ async fn read_shard(
 /// The other shard authorizes the caller again, and filters its own events.
 async fn read_other_shard(
     state: &ApiState,
-    request: auth::Request<'_>,
+    request: gateway::Request<'_>,
     shard: ShardId,
     position: EventCursor,
     query: EventQuery<'_>,

@@ -5,8 +5,8 @@ use crate::views;
 use api_types::recovery::HistoryGap;
 use api_types::transactions::TransactionUpdate;
 use api_types::values::{Decimal, Uint64};
-use auth::{EventSubject, PaymentOutcome, UploadStatus};
-use controls::recovery::Gap;
+use controls_state::recovery::Gap;
+use gateway::{EventSubject, PaymentOutcome, UploadStatus};
 use ledger::TimestampNs;
 use node::ShardId;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -122,7 +122,7 @@ fn raw_json(value: &impl Serialize) -> Box<RawValue> {
 
 impl Event {
     /// The cursor is that of the event's own shard.
-    pub fn new(shard: ShardId, event: auth::Event) -> Result<Self, ApiError> {
+    pub fn new(shard: ShardId, event: gateway::Event) -> Result<Self, ApiError> {
         let mut data = EventData::default();
         match event.subject {
             EventSubject::Transfer(it) => {

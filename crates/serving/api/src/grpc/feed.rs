@@ -4,8 +4,8 @@ use super::reads::{metadata_string, stored_transfer_to_wire};
 use crate::error::ApiError;
 use crate::service::call::Call;
 use crate::service::state::ApiState;
-use auth::{AuthError, FeedBlock, FeedBody, FeedEntry, FeedEvent, FeedOptions, Filtered};
 use futures::Stream;
+use gateway::{AuthError, FeedBlock, FeedBody, FeedEntry, FeedEvent, FeedOptions, Filtered};
 use ledger::Height;
 use node::ReadError;
 use std::pin::Pin;
@@ -32,6 +32,7 @@ pub(super) fn start(
     };
     let feed = state
         .gateway
+        .reads
         .feed(call.auth_request(), Height(request.from_height), options);
     let stream_state = Some((feed, state.stopping.clone()));
     Box::pin(futures::stream::unfold(

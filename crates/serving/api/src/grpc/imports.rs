@@ -5,7 +5,7 @@ use super::{Service, invalid_field};
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::Call;
 use crate::service::page::Kind as PageKind;
-use auth::QueryKey;
+use gateway::QueryKey;
 use ledger::EVENTS_PER_REQUEST_MAX;
 use node::LockRequest;
 use tonic::Request;
@@ -65,6 +65,7 @@ impl Service {
         let (answered, page) = self
             .state
             .gateway
+            .reads
             .query_transfer_batch(call.auth_request(), filter, key, &values)
             .await?;
         let mut reply = transfer_page(page)?;
@@ -92,9 +93,15 @@ impl Service {
             .collect::<Result<_, _>>();
         let keys = keys.map_err(|_| invalid_field("keys", "must each be below 65,536"))?;
         let held = match request.renew {
-            true => gateway.renew_import_locks(call.auth_request(), holder).await?,
+            true => {
+                gateway
+                    .writes
+                    .renew_import_locks(call.auth_request(), holder)
+                    .await?
+            }
             false => {
                 gateway
+                    .writes
                     .lock_imports(call.auth_request(), LockRequest { holder, keys })
                     .await?
             }

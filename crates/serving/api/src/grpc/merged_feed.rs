@@ -5,14 +5,14 @@
 use super::feed::{self, BlockStream};
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::Call;
-use crate::service::cluster::{Forwarder, build_forwarder, no_writer_error};
-use crate::service::shard_network::EXPECTED_SHARD;
+use crate::service::cluster::no_writer_error;
 use crate::service::state::ApiState;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Request};
 use axum::response::Response;
 use futures::StreamExt as _;
 use node::ShardId;
+use shard_network::{EXPECTED_SHARD, Forwarder, build_forwarder};
 use std::time::Duration;
 use tonic::{Code, Status};
 use tower::util::BoxService;

@@ -18,13 +18,13 @@ mod transport;
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::{Call, RequestContext};
 use crate::service::reference::check_reference;
-use crate::service::shard_network::names_all_shards;
+use crate::service::shard_calls::names_all_shards;
 use crate::service::stages::{self, Stage};
 use crate::service::state::{ApiState, check_count};
 use crate::service::timeout_headers::grpc_timeout;
-use auth::{Filtered, PaymentText, Payments, RequestKey, StatedPayment, TransferResults};
 use axum::http::HeaderMap;
 use futures::FutureExt as _;
+use gateway::{Filtered, PaymentText, Payments, RequestKey, StatedPayment, TransferResults};
 use ledger::{
     Account, AccountId, Amount, Code, Events, LedgerDescription, LedgerId, Posting, Side, TransactionHead,
     TransactionOutcome, TransferId,
@@ -124,6 +124,7 @@ impl Ledger for Service {
             let replies = self
                 .state
                 .gateway
+                .writes
                 .create_accounts(call.auth_request(), events, key.as_ref())
                 .await?;
             Ok(accounts_reply(&replies))
@@ -146,12 +147,13 @@ impl Ledger for Service {
             if let Some(key) = &key
                 && events.events.iter().any(|it| it.id.0 == 0)
             {
-                let ids = self.state.gateway.derive_transfer_ids(key, &events.events);
+                let ids = self.state.gateway.writes.derive_transfer_ids(key, &events.events);
                 events.fill_missing_ids(ids);
             }
             let replies = self
                 .state
                 .gateway
+                .writes
                 .create_transfers(
                     call.auth_request(),
                     events,
@@ -229,6 +231,7 @@ impl Ledger for Service {
             let result = self
                 .state
                 .gateway
+                .writes
                 .describe_ledger(call.auth_request(), description)
                 .await?;
             Ok(v1::DescribeLedgerReply {

@@ -2,7 +2,7 @@
 
 use crate::operations::RequiredNode::{AnyNode, Reader, Writer};
 use crate::operations::{Operation, RequiredShard};
-use auth::{Permission, action};
+use gateway::{Permission, action};
 
 #[rustfmt::skip]
 pub(crate) fn all() -> Vec<Operation> {

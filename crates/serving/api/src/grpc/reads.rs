@@ -5,13 +5,12 @@ use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::Call;
 use crate::service::page::{self, Kind as PageKind};
 use crate::service::time::check_nanoseconds;
-use auth::{Filtered, Page, VisibleTransfer, VisibleTrialBalance};
+use gateway::{Filtered, Page, VisibleTransfer, VisibleTrialBalance};
 use history::{Filter, Order};
 use ledger::{AccountId, Code, LedgerId, TimestampNs};
 use node::{AccountEntryFilter, AccountView};
 use tonic::Request;
-use wire::convert;
-use wire::v1;
+use wire::{convert, v1};
 
 impl Service {
     pub(super) async fn read_accounts(
@@ -23,6 +22,7 @@ impl Service {
         account_page(
             self.state
                 .gateway
+                .reads
                 .lookup_accounts(call.auth_request(), ids)
                 .await?,
         )
@@ -37,6 +37,7 @@ impl Service {
         transfer_page(
             self.state
                 .gateway
+                .reads
                 .lookup_transfers(call.auth_request(), ids)
                 .await?,
         )
@@ -51,6 +52,7 @@ impl Service {
         let days = self
             .state
             .gateway
+            .reads
             .accounting_dates(call.auth_request(), ids)
             .await?;
         let dates = days.iter().map(|(id, day)| v1::AccountingDate {
@@ -75,6 +77,7 @@ impl Service {
         account_page(
             self.state
                 .gateway
+                .reads
                 .query_accounts(call.auth_request(), filter)
                 .await?,
         )
@@ -110,12 +113,14 @@ impl Service {
             let ledger = LedgerId(query.ledger);
             self.state
                 .gateway
+                .reads
                 .require_all_debits(call.auth_request(), account_filter.account, ledger)
                 .await?;
         }
         transfer_page(
             self.state
                 .gateway
+                .reads
                 .query_transfers(call.auth_request(), account_filter, filter)
                 .await?,
         )
@@ -132,6 +137,7 @@ impl Service {
         let balance = self
             .state
             .gateway
+            .reads
             .balance_at(call.auth_request(), account, at)
             .await?;
         Ok(v1::AccountBalanceReply {
@@ -149,6 +155,7 @@ impl Service {
         let trial = self
             .state
             .gateway
+            .reads
             .trial_balance(call.auth_request(), ledger)
             .await?;
         let VisibleTrialBalance {
@@ -176,7 +183,7 @@ impl Service {
         call: Call,
         _: Request<v1::ListLedgersRequest>,
     ) -> Result<v1::ListLedgersReply, ApiError> {
-        let ledgers = self.state.gateway.ledgers(call.auth_request()).await?;
+        let ledgers = self.state.gateway.reads.ledgers(call.auth_request()).await?;
         Ok(v1::ListLedgersReply {
             ledgers: ledgers.iter().map(convert::description_to_wire).collect(),
         })

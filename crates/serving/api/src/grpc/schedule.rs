@@ -6,7 +6,7 @@ use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::Call;
 use crate::service::page::{self, LIMIT_DEFAULT};
 use crate::service::state::check_count;
-use auth::VisibleScheduledTransfer;
+use gateway::VisibleScheduledTransfer;
 use ledger::{AccountId, TransferId};
 use node::{ScheduledQuery, TransferState};
 use tonic::Request;
@@ -25,6 +25,7 @@ impl Service {
         let results = self
             .state
             .gateway
+            .writes
             .cancel_transfers(call.auth_request(), ids)
             .await?;
         Ok(v1::CancelTransfersReply {
@@ -41,6 +42,7 @@ impl Service {
         let states = self
             .state
             .gateway
+            .reads
             .transfer_states(call.auth_request(), &ids)
             .await?
             .into_inner();
@@ -78,6 +80,7 @@ impl Service {
         let page = self
             .state
             .gateway
+            .reads
             .scheduled_transfers(call.auth_request(), query)
             .await?
             .into_inner();

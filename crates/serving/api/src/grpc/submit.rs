@@ -20,8 +20,8 @@ use crate::service::metrics::Protocol;
 use crate::service::stages::Stages;
 use crate::service::state::ApiState;
 use crate::service::trace::TraceContext;
-use auth::{DurabilityNotes, PendingWrite, Write, WriteResult};
 use futures::Stream;
+use gateway::{DurabilityNotes, PendingWrite, Write, WriteResult};
 use intake::Admitted;
 use ledger::EVENTS_PER_REQUEST_MAX;
 use std::pin::{Pin, pin};
@@ -148,7 +148,7 @@ async fn read_requests(
             trace_context.trace,
         );
         if let Some(record) = &mut audit_record {
-            call.caller = record.identify(auth::Caller::clone(&call.caller));
+            call.caller = record.identify(gateway::Caller::clone(&call.caller));
         } else if call.caller.audit_notes.is_some() {
             Arc::make_mut(&mut call.caller).audit_notes = None;
         }
@@ -200,7 +200,7 @@ async fn submit(
     request: v1::SubmitRequest,
     earlier_requests_done: impl Future<Output = ()>,
 ) -> Result<PendingWrite, ApiError> {
-    let auth_request = auth::Request {
+    let auth_request = gateway::Request {
         deadline: intake::deadline(state, &request),
         ..call.auth_request()
     };
@@ -214,13 +214,19 @@ async fn submit(
     };
     Ok(state
         .gateway
+        .writes
         .submit(auth_request, write, earlier_requests_done)
         .await?)
 }
 
 async fn await_reply(state: &ApiState, in_flight: InFlight) -> (v1::SubmitReply, tonic::Code) {
     let result = match in_flight.submission {
-        Ok(pending) => state.gateway.await_result(pending).await.map_err(ApiError::from),
+        Ok(pending) => state
+            .gateway
+            .writes
+            .await_result(pending)
+            .await
+            .map_err(ApiError::from),
         Err(error) => Err(error),
     };
     if let Some(record) = in_flight.audit_record {

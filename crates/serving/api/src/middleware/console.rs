@@ -5,7 +5,6 @@
 
 use super::browser::SESSION_HEADER;
 use crate::error::ApiError;
-use crate::net::proxy_protocol::ClientAddress;
 use crate::service::call::RequestContext;
 use crate::service::receive::receive_body;
 use crate::service::trace;
@@ -15,6 +14,7 @@ use axum::http::{HeaderValue, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use connect::tls::PeerCertificate;
+use http_server::ClientAddress;
 use std::convert::Infallible;
 use std::time::Duration;
 use tower::ServiceExt as _;

@@ -6,7 +6,7 @@
 
 use crate::error::ApiError;
 use axum::http::{HeaderValue, Request, header};
-use identity::local::RelyingParty;
+use login_methods::local::RelyingParty;
 
 /// Rejects an unsafe request from another origin. `relying_party` holds the address at which browsers open the
 /// ledger, if one is configured.

@@ -3,7 +3,6 @@
 pub mod browser;
 pub(crate) mod console;
 pub(crate) mod cross_site;
-pub(crate) mod headers;
 pub(crate) mod memory;
 pub(crate) mod read_only;
 pub(crate) mod routing;

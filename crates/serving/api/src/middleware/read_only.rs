@@ -1,8 +1,7 @@
 //! Read-only mode for a point-in-time view of the ledger: rejects every operation that would change state,
 //! and says why.
 
-use crate::error::ApiError;
-use crate::error::{error_response, is_grpc};
+use crate::error::{ApiError, error_response, is_grpc};
 use crate::operations::{Operation, RequiredNode, required_node};
 use crate::service::call::RequestContext;
 use axum::extract::Request;
@@ -25,5 +24,5 @@ pub(crate) async fn reject_writes(request: Request, next: Next) -> Response {
 
 /// A view of the past must not sign with the log's key. Its last block may be cut short, which makes it a fork.
 fn may_sign(operation: &Operation) -> bool {
-    operation.action.permission == auth::Permission::ReadAudit && operation.action.name != "searchAudit"
+    operation.action.permission == gateway::Permission::ReadAudit && operation.action.name != "searchAudit"
 }

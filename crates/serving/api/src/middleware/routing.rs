@@ -1,8 +1,7 @@
 //! Routes a request within a cluster: serves it locally or forwards it to the writer, according to the
 //! operation and the requested read consistency.
 
-use crate::error::{ApiError, ErrorLocation};
-use crate::error::{error_response, is_grpc};
+use crate::error::{ApiError, ErrorLocation, error_response, is_grpc};
 use crate::operations::{self, Operation, RequiredNode};
 use crate::service::bounds::LiveBounds;
 use crate::service::call::RequestContext;
@@ -10,11 +9,11 @@ use crate::service::cluster::{Cluster, Consistency, FORWARDED_BY, no_writer_erro
 use crate::service::state::ApiState;
 use crate::service::timeout_headers::{grpc_timeout, rest_timeout, set_timeout};
 use crate::service::writer_wait::Availability;
-use auth::{Caller, DurabilityNotes, Identity, Permission};
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::middleware::Next;
 use axum::response::Response;
+use gateway::{Caller, DurabilityNotes, Identity, Permission};
 use node::WriterLocation;
 use regions::Durability;
 use std::time::Duration;

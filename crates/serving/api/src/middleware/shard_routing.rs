@@ -4,15 +4,16 @@ use crate::error::{ApiError, ErrorLocation, error_response, is_grpc};
 use crate::operations::{Operation, RequiredShard};
 use crate::service::call::RequestContext;
 use crate::service::cluster::{ForwardedTo, no_writer_error, prepare_forwarding};
-use crate::service::shard_network::{EXPECTED_SHARD, REPORT_PATH, names_all_shards};
+use crate::service::shard_calls::names_all_shards;
 use crate::service::stages::{self, Stage};
 use crate::service::state::ApiState;
-use auth::{Caller, Identity, Permission};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::Response;
+use gateway::{Caller, Identity, Permission};
 use node::{ShardId, TransportError};
+use shard_network::{EXPECTED_SHARD, REPORT_PATH};
 use std::time::{Duration, Instant};
 use wire::SHARD;
 
@@ -112,7 +113,7 @@ impl ApiState {
             }
             return Ok(Some(ShardId::FIRST));
         }
-        if names_all_shards(headers) && operation.action.name == auth::action::FEED.name {
+        if names_all_shards(headers) && operation.action.name == gateway::action::FEED.name {
             return Ok((own != ShardId::FIRST).then_some(ShardId::FIRST));
         }
         let shard = match (operation.required_shard, self.requested_shard(headers)?) {

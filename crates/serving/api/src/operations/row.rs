@@ -1,6 +1,6 @@
 //! The types of a row of the operation table, and the builders that the table uses.
 
-use auth::action::{Action, Permission, SpecialCredential, Target};
+use gateway::action::{Action, Permission, SpecialCredential, Target};
 
 /// Which kind of node can serve an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use api_types::account_numbers::{
     TwinList,
 };
 use api_types::values::Decimal;
-use auth::{NumberRefusal, Permission, action};
+use gateway::{NumberRefusal, Permission, action};
 use ledger::AccountId;
 use payments::{AccountNumber, AccountRef, NUMBERS_PER_CALL_MAX, NumberState, parse_bic};
 
@@ -54,6 +54,7 @@ async fn set_number(
         .map_err(|error| ApiError::invalid_body_field("account_number", error.to_string()))?;
     match state
         .gateway
+        .writes
         .set_account_number(call.auth_request(), id, &number)
         .await?
     {
@@ -93,12 +94,14 @@ async fn lookup_numbers(
         };
         let route = state
             .gateway
+            .reads
             .payee_route(call.auth_request(), number, bic)
             .await?;
         payee_route = Some(route.into_inner());
     }
     let states = state
         .gateway
+        .reads
         .number_states(call.auth_request(), parsed.clone())
         .await?;
     let routes = parsed
@@ -118,7 +121,7 @@ async fn lookup_numbers(
 }
 
 async fn list_twins(state: ApiState, call: Call, _: Input) -> RestResult<TwinList> {
-    let twins = state.gateway.twin_accounts(call.auth_request()).await?;
+    let twins = state.gateway.reads.twin_accounts(call.auth_request()).await?;
     let twins = twins.into_inner().into_iter().map(|twin| TwinAccounts {
         account_number: twin.number.account.to_string(),
         currency: twin.number.currency,

@@ -18,7 +18,7 @@ use api_types::accounts::{
 };
 use api_types::transfers::TransferPage;
 use api_types::values::{AccountName, Alias, Decimal, List};
-use auth::{AccountLabel, AccountQuery, PageToken, Permission, action};
+use gateway::{AccountLabel, AccountQuery, PageToken, Permission, action};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::SystemClock;
 use records::DOCUMENTS_PER_COMMAND_MAX;
@@ -104,9 +104,13 @@ async fn set_labels(
     labels: &[(AccountId, AccountLabel)],
     unknown_account: impl FnOnce(usize) -> ApiError,
 ) -> RestResult<AccountsDescribed> {
-    let result = state.gateway.set_labels(call.auth_request(), labels).await?;
+    let result = state
+        .gateway
+        .writes
+        .set_labels(call.auth_request(), labels)
+        .await?;
     result.map_err(unknown_account)?;
-    tokio::spawn(state.gateway.update_search_index());
+    tokio::spawn(state.gateway.reads.update_search_index());
     json_response(&AccountsDescribed {
         described: labels.len() as u32,
     })
@@ -137,7 +141,11 @@ async fn search_accounts(
         ledger: ledger.unwrap_or(0),
         limit: limit as usize,
     };
-    let results = state.gateway.search_accounts(call.auth_request(), query).await?;
+    let results = state
+        .gateway
+        .reads
+        .search_accounts(call.auth_request(), query)
+        .await?;
     let mut page = views::account_page(results.accounts)?;
     page.has_more = Some(results.has_more);
     rendered_response(&page)
@@ -162,6 +170,7 @@ async fn balance_series(state: ApiState, call: Call, input: Input) -> RestResult
     let times: Vec<TimestampNs> = (0..=steps).map(time_at).collect();
     let balances = state
         .gateway
+        .reads
         .balance_series(call.auth_request(), AccountId(id), times.clone())
         .await?;
     let points = times
@@ -192,10 +201,12 @@ async fn list_holds(state: ApiState, call: Call, input: Input) -> RestResult<Tra
     };
     let holds = state
         .gateway
+        .reads
         .open_holds(call.auth_request(), account, before, limit as usize)
         .await?;
     let holds = state
         .gateway
+        .reads
         .with_payment_facts(call.auth_request(), holds)
         .await?;
     rendered_response(&views::transfer_page(holds)?)

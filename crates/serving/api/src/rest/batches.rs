@@ -16,13 +16,12 @@ use crate::service::page::Kind;
 use crate::service::state::ApiState;
 use crate::views;
 use api_types::accounts::{AccountPage, AccountResults, Balance, CreateAccounts, StoredAccount};
-use api_types::hand_written::{QueryAccounts, QueryTransfers};
 use api_types::ledgers::{DescribeLedger, DescribeLedgerResult, LedgerList, TrialBalance};
-use api_types::queries::Lookup;
+use api_types::queries::{Lookup, Query as QueryTransfers, QueryAccounts};
 use api_types::transactions::{CreateTransaction, StoredTransaction, TransactionResult};
 use api_types::transfers::{CreateTransfers, TransferPage, TransferResults};
 use api_types::values::Decimal;
-use auth::{Permission, RequestKey, action};
+use gateway::{Permission, RequestKey, action};
 use ledger::{AccountId, LedgerId, TimestampNs, TransactionOutcome, TransferId};
 use node::AccountEntryFilter;
 use std::collections::HashSet;
@@ -163,6 +162,7 @@ async fn create_accounts(
     let events = state.gateway.build_accounts(batch.events, batch.metadata)?;
     let replies = state
         .gateway
+        .writes
         .create_accounts(call.auth_request(), events, key.as_ref())
         .await?;
     let results = replies
@@ -185,7 +185,7 @@ async fn create_transfers(
     let ids = fill_ids(
         key.as_ref(),
         &mut batch,
-        |key, transfers| state.gateway.derive_transfer_ids(key, transfers),
+        |key, transfers| state.gateway.writes.derive_transfer_ids(key, transfers),
         |transfer, id| {
             transfer.id = TransferId(id);
         },
@@ -195,6 +195,7 @@ async fn create_transfers(
         .build_transfers(batch.events, batch.metadata, batch.references)?;
     let replies = state
         .gateway
+        .writes
         .create_transfers(call.auth_request(), events, key.as_ref(), None)
         .await?;
     let results = replies
@@ -218,7 +219,7 @@ async fn create_transaction(
         parsed.head.id = key.derived_id(0);
     }
     if let Some(date) = parsed.accounting_date {
-        Box::pin(state.gateway.set_accounting_date(
+        Box::pin(state.gateway.writes.set_accounting_date(
             call.auth_request(),
             &mut parsed.head,
             date,
@@ -229,6 +230,7 @@ async fn create_transaction(
     let (legs, text) = legs_and_text(&state, &call, &mut parsed).await?;
     let reply = state
         .gateway
+        .writes
         .create_transaction(call.auth_request(), parsed.head.id, &legs, &text, key.as_ref())
         .await?;
     let hold_state = match reply.outcome {
@@ -258,8 +260,12 @@ async fn lookup_accounts(state: ApiState, call: Call, mut input: Input<Lookup>) 
     let body = input.read(&state, &call).await?;
     let ids = requests::parse_ids(&body.bytes)?;
     let ids: Vec<_> = ids.into_iter().map(AccountId).collect();
-    let found = state.gateway.lookup_accounts(call.auth_request(), ids).await?;
-    large_response(move || views::account_page(state.gateway.with_labels(found)?)).await
+    let found = state
+        .gateway
+        .reads
+        .lookup_accounts(call.auth_request(), ids)
+        .await?;
+    large_response(move || views::account_page(state.gateway.reads.with_labels(found)?)).await
 }
 
 async fn lookup_transfers(state: ApiState, call: Call, mut input: Input<Lookup>) -> RestResult<TransferPage> {
@@ -268,13 +274,19 @@ async fn lookup_transfers(state: ApiState, call: Call, mut input: Input<Lookup>)
     let ids: Vec<_> = ids.into_iter().map(TransferId).collect();
     let found = state
         .gateway
+        .reads
         .lookup_transfers(call.auth_request(), ids.clone())
         .await?;
     let applied_ids: HashSet<TransferId> = found.items.iter().map(|it| it.transfer.id).collect();
     let missing_ids: Vec<TransferId> = ids.into_iter().filter(|id| !applied_ids.contains(id)).collect();
-    let scheduled = state.gateway.due_times(call.auth_request(), &missing_ids).await?;
+    let scheduled = state
+        .gateway
+        .reads
+        .due_times(call.auth_request(), &missing_ids)
+        .await?;
     let found = state
         .gateway
+        .reads
         .with_payment_facts(call.auth_request(), found)
         .await?;
     large_response(move || {
@@ -292,8 +304,12 @@ async fn query_accounts(
 ) -> RestResult<AccountPage> {
     let body = input.read(&state, &call).await?;
     let filter = requests::parse_filter(&body.bytes, Kind::Accounts)?;
-    let found = state.gateway.query_accounts(call.auth_request(), filter).await?;
-    large_response(move || views::account_page(state.gateway.with_labels(found)?)).await
+    let found = state
+        .gateway
+        .reads
+        .query_accounts(call.auth_request(), filter)
+        .await?;
+    large_response(move || views::account_page(state.gateway.reads.with_labels(found)?)).await
 }
 
 async fn query_transfers(
@@ -305,10 +321,12 @@ async fn query_transfers(
     let filter = requests::parse_filter(&body.bytes, Kind::Transfers)?;
     let page = state
         .gateway
+        .reads
         .query_transfers(call.auth_request(), None, filter)
         .await?;
     let page = state
         .gateway
+        .reads
         .with_payment_facts(call.auth_request(), page)
         .await?;
     large_response(move || views::transfer_page(page)).await
@@ -319,9 +337,10 @@ async fn get_account(state: ApiState, call: Call, input: Input) -> RestResult<St
     params::parse_query(input.uri.query(), &[])?;
     let found = state
         .gateway
+        .reads
         .lookup_accounts(call.auth_request(), vec![id])
         .await?;
-    let found = state.gateway.with_labels(found)?.into_inner().items;
+    let found = state.gateway.reads.with_labels(found)?.into_inner().items;
     let view = found.into_iter().next().ok_or(ApiError::AccountNotFound)?;
     rendered_response(&views::account(view)?)
 }
@@ -329,7 +348,11 @@ async fn get_account(state: ApiState, call: Call, input: Input) -> RestResult<St
 async fn get_transaction(state: ApiState, call: Call, input: Input) -> RestResult<StoredTransaction> {
     let id = params::path_id(&input.path_value)?;
     params::parse_query(input.uri.query(), &[])?;
-    let details = state.gateway.transaction_details(call.auth_request(), id).await?;
+    let details = state
+        .gateway
+        .reads
+        .transaction_details(call.auth_request(), id)
+        .await?;
     large_response(move || views::transaction(id, details)).await
 }
 
@@ -343,10 +366,12 @@ async fn account_transfers(state: ApiState, call: Call, input: Input) -> RestRes
     });
     let page = state
         .gateway
+        .reads
         .query_transfers(call.auth_request(), account_filter, filter)
         .await?;
     let page = state
         .gateway
+        .reads
         .with_payment_facts(call.auth_request(), page)
         .await?;
     large_response(move || views::transfer_page(page)).await
@@ -358,6 +383,7 @@ async fn account_balance(state: ApiState, call: Call, input: Input) -> RestResul
     let at = params::timestamp("at", at.as_deref())?.unwrap_or(TimestampNs(u64::MAX));
     let balance = state
         .gateway
+        .reads
         .balance_at(call.auth_request(), AccountId(id), at)
         .await?;
     json_response(&views::balance(id, &balance))
@@ -365,7 +391,7 @@ async fn account_balance(state: ApiState, call: Call, input: Input) -> RestResul
 
 async fn list_ledgers(state: ApiState, call: Call, input: Input) -> RestResult<LedgerList> {
     params::parse_query(input.uri.query(), &[])?;
-    let ledgers = state.gateway.ledgers(call.auth_request()).await?;
+    let ledgers = state.gateway.reads.ledgers(call.auth_request()).await?;
     json_response(&LedgerList {
         ledgers: ledgers.into_inner().into_iter().map(views::ledger).collect(),
     })
@@ -385,6 +411,7 @@ async fn describe_ledger(
         false => {
             state
                 .gateway
+                .writes
                 .description_to_replace(call.auth_request(), ledger)
                 .await?
         }
@@ -392,6 +419,7 @@ async fn describe_ledger(
     let description = update.fill_omitted(stored)?;
     let result = state
         .gateway
+        .writes
         .describe_ledger(call.auth_request(), description)
         .await?;
     json_response(&DescribeLedgerResult {
@@ -402,6 +430,10 @@ async fn describe_ledger(
 async fn trial_balance(state: ApiState, call: Call, input: Input) -> RestResult<TrialBalance> {
     let ledger = LedgerId(params::small_integer("ledger", &input.path_value, u32::MAX)?);
     params::parse_query(input.uri.query(), &[])?;
-    let trial_balance = state.gateway.trial_balance(call.auth_request(), ledger).await?;
+    let trial_balance = state
+        .gateway
+        .reads
+        .trial_balance(call.auth_request(), ledger)
+        .await?;
     json_response(&views::trial_balance(trial_balance))
 }

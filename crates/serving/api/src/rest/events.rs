@@ -10,7 +10,7 @@ use crate::rest::params;
 use crate::rest::reply::{RestResult, json_response};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
-use auth::{EventQuery, action};
+use gateway::{EventQuery, action};
 use std::time::{Duration, Instant};
 
 const LIMIT_MAX: u32 = 1_000;

@@ -15,7 +15,7 @@ use crate::service::state::ApiState;
 use api_types::transactions::{AdjustHold, CaptureTransaction, VoidTransaction};
 use api_types::transfers::Booking;
 use api_types::values::{Id, Metadata};
-use auth::{HoldChange, Permission, action};
+use gateway::{HoldChange, Permission, action};
 use ledger::TransferId;
 
 const RELEASED: (u16, &str) = (201, "This request released the money.");
@@ -69,11 +69,13 @@ impl FollowUpCall<'_> {
         let result = match held {
             Held::Transaction => {
                 gateway
+                    .writes
                     .change_held_transaction(request, self.original, &change, &follow_up)
                     .await
             }
             Held::Transfer => {
                 gateway
+                    .writes
                     .change_hold(request, TransferId(self.original), &change, &follow_up)
                     .await
             }

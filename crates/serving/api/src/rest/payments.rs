@@ -15,10 +15,10 @@ use crate::service::reference::check_reference;
 use crate::service::state::ApiState;
 use crate::service::time;
 use crate::views;
-use api_types::payments::{PAYMENT_STATES, Payment, PaymentPage, QueryPayments};
+use api_types::payments::{Payment, PaymentPage, PaymentState, QueryPayments};
 use api_types::transfers::{HoldStatus, RefundStatus};
 use api_types::values::{Decimal, Uint64};
-use auth::{PaymentQuery, Permission, TransferDetails, action};
+use gateway::{PaymentQuery, Permission, TransferDetails, action};
 use ledger::{LedgerId, TimestampNs, TransferId};
 use serde::Serialize;
 
@@ -72,11 +72,11 @@ pub(super) fn details_view(details: TransferDetails) -> Result<impl Serialize, A
     })
 }
 
-fn payment_view(payment: auth::Payment) -> Result<Payment<impl Serialize>, ApiError> {
+fn payment_view(payment: gateway::Payment) -> Result<Payment<impl Serialize>, ApiError> {
     let render =
         |rows: Vec<TransferDetails>| rows.into_iter().map(details_view).collect::<Result<Vec<_>, _>>();
     Ok(Payment {
-        state: payment.summary().state.to_owned(),
+        state: payment.summary().state,
         legs: render(payment.legs)?,
         follow_ups: render(payment.follow_ups)?,
         booked_by: None,
@@ -87,10 +87,10 @@ async fn get_payment(state: ApiState, call: Call, input: Input) -> RestResult<Pa
     let id = TransferId(params::path_id(&input.path_value)?);
     let [author] = params::parse_query(input.uri.query(), &["author"])?;
     let booked_by = match params::flag("author", author.as_deref())? {
-        true => state.gateway.booked_by(call.auth_request(), id).await,
+        true => state.gateway.reads.booked_by(call.auth_request(), id).await,
         false => None,
     };
-    let payment = state.gateway.payment(call.auth_request(), id).await?;
+    let payment = state.gateway.reads.payment(call.auth_request(), id).await?;
     large_response(move || {
         Ok(Payment {
             booked_by,
@@ -112,16 +112,16 @@ fn parse_query(query: QueryPayments) -> Result<PaymentQuery, ApiError> {
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(invalid("limit", &format!("must be from 1 to {LIMIT_MAX}")));
     }
-    if query
-        .state
-        .as_deref()
-        .is_some_and(|it| !PAYMENT_STATES.contains(&it))
-    {
-        return Err(invalid(
-            "state",
-            &format!("must be one of {}", PAYMENT_STATES.join(", ")),
-        ));
-    }
+    let state = query.state.map(|name| {
+        let known = PaymentState::ALL.iter().find(|it| it.name() == name);
+        known.copied().ok_or_else(|| {
+            invalid(
+                "state",
+                &format!("must be one of {}", PaymentState::NAMES.join(", ")),
+            )
+        })
+    });
+    let state = state.transpose()?;
     let bound = |field: &'static str, value: Option<Uint64>, default: u64| match value {
         None | Some(Uint64(0)) => Ok(TimestampNs(default)),
         Some(Uint64(value)) => time::check_nanoseconds(value).map_err(|detail| invalid(field, &detail)),
@@ -144,7 +144,7 @@ fn parse_query(query: QueryPayments) -> Result<PaymentQuery, ApiError> {
         ledger: LedgerId(query.ledger.unwrap_or(0)),
         times: earliest..=latest,
         amounts,
-        state: query.state,
+        state,
         limit: limit as usize,
         after: after.transpose().map_err(|detail| invalid("page", detail))?,
     })
@@ -158,11 +158,12 @@ async fn query_payments(
     let query = parse_query(input.read(&state, &call).await?.parse_with_nulls()?)?;
     let found = state
         .gateway
+        .reads
         .search_payments(call.auth_request(), &query)
         .await?
         .into_inner();
     let searched_back_to = match found.next {
-        Some(auth::PageToken::Time(reached)) if found.items.len() < query.limit => Some(Uint64(reached.0)),
+        Some(gateway::PageToken::Time(reached)) if found.items.len() < query.limit => Some(Uint64(reached.0)),
         _ => None,
     };
     large_response(move || {

@@ -5,7 +5,7 @@ use crate::rest::body::{Path, Value, parse, without_nulls};
 use crate::service::page::{self, Kind, LIMIT_DEFAULT};
 use crate::service::reference::check_reference;
 use crate::service::time;
-use auth::{PaymentText, PostingNames};
+use gateway::{PaymentText, PostingNames};
 use ledger::{
     Account, AccountFlags, AccountId, Amount, Balances, Code, EVENTS_PER_REQUEST_MAX, LedgerDescription,
     LedgerId, Posting, Side, TimestampNs, TransactionHead, Transfer, TransferFlags, TransferId,

@@ -12,11 +12,12 @@ use crate::service::page;
 use crate::service::state::{ApiState, check_count};
 use crate::views::{FlagNames, decimal64, raw_metadata};
 use api_types::queries::Lookup;
+use api_types::schedule::IdState;
 use api_types::schedule::{
     CancelResult, CancelResults, ScheduledTransferPage, TransferState, TransferStates,
 };
 use api_types::values::Decimal;
-use auth::{Permission, VisibleScheduledTransfer, action};
+use gateway::{Permission, VisibleScheduledTransfer, action};
 use ledger::{AccountId, TransferId};
 use node::ScheduledQuery;
 use serde::Serialize;
@@ -57,6 +58,7 @@ async fn cancel_transfers(state: ApiState, call: Call, input: Input<Lookup>) -> 
     let ids = read_transfer_ids(&state, &call, input).await?;
     let results = state
         .gateway
+        .writes
         .cancel_transfers(call.auth_request(), ids.clone())
         .await?
         .into_inner();
@@ -73,32 +75,33 @@ async fn transfer_states(state: ApiState, call: Call, input: Input<Lookup>) -> R
     let ids = read_transfer_ids(&state, &call, input).await?;
     let states = state
         .gateway
+        .reads
         .transfer_states(call.auth_request(), &ids)
         .await?
         .into_inner();
     let states = ids.into_iter().zip(states).map(|(id, state)| {
-        let with_state = |state: &str| TransferState {
+        let with_state = |state| TransferState {
             id: Decimal(id.0),
-            state: state.to_owned(),
+            state,
             reason: None,
             refused_by: None,
             not_before: None,
             timestamp: None,
         };
         match state {
-            node::TransferState::Unused => with_state("unused"),
+            node::TransferState::Unused => with_state(IdState::Unused),
             node::TransferState::Scheduled { not_before } => TransferState {
                 not_before: Some(decimal64(not_before.0)),
-                ..with_state("scheduled")
+                ..with_state(IdState::Scheduled)
             },
             node::TransferState::Applied { timestamp } => TransferState {
                 timestamp: Some(decimal64(timestamp.0)),
-                ..with_state("applied")
+                ..with_state(IdState::Applied)
             },
             node::TransferState::Failed { reason, refused_by } => TransferState {
                 refused_by: refused_by.map(|control| control.name().to_owned()),
                 reason: reason.map(|reason| reason.name().to_owned()),
-                ..with_state("failed")
+                ..with_state(IdState::Failed)
             },
         }
     });
@@ -134,6 +137,7 @@ async fn list_scheduled(state: ApiState, call: Call, input: Input) -> RestResult
     };
     let scheduled_page = state
         .gateway
+        .reads
         .scheduled_transfers(call.auth_request(), query)
         .await?
         .into_inner();

@@ -16,7 +16,7 @@ use crate::service::state::{ApiState, split_transaction};
 use api_types::transactions::{AccountAmount, RefundTransaction, TransferAmount};
 use api_types::transfers::{Booking, CreateReversal};
 use api_types::values::MinorUnits;
-use auth::{KeyScope, NamedAccount, PaymentText, Permission, Portion, action};
+use gateway::{KeyScope, NamedAccount, PaymentText, Permission, Portion, action};
 use ledger::{AccountId, Amount, Transfer, TransferFlags, TransferId};
 
 #[rustfmt::skip]
@@ -44,6 +44,7 @@ pub(super) async fn legs_and_text(
     if !parsed.names.is_empty() {
         state
             .gateway
+            .writes
             .resolve_postings(call.auth_request(), &mut parsed.postings, &parsed.names)
             .await?;
     }
@@ -96,6 +97,7 @@ impl FollowUpCall<'_> {
         let mut numbered = self
             .state
             .gateway
+            .writes
             .resolve_numbers(self.call.auth_request(), numbers)
             .await?
             .into_iter();
@@ -127,6 +129,7 @@ async fn refund_transaction(
     let refund = origin.follow_up(KeyScope::Refund, body.id, body.metadata).await?;
     let result = state
         .gateway
+        .writes
         .refund_transaction(call.auth_request(), original, &portion, &refund)
         .await?;
     follow_up_response(refund.id, &result)
@@ -152,6 +155,7 @@ async fn reverse_transaction(
     let reversal = origin.reversal(body).await?;
     let result = state
         .gateway
+        .writes
         .refund_transaction(call.auth_request(), original, &Portion::All, &reversal)
         .await?;
     follow_up_response(reversal.id, &result)

@@ -18,10 +18,11 @@ use api_types::transactions::CreateTransaction;
 use api_types::transfers::{
     Booking, CreateRefund, CreateReversal, HoldStatus, NewTransfer, Preview, PreviewedAccount, StoredTransfer,
 };
+use api_types::transfers::{BookingStatus, HoldState as State};
 use api_types::values::{Decimal, Id, Metadata};
-use auth::action::{self, PUT_TRANSFER};
-use auth::{FollowUp, HoldState, KeyScope, PaymentText, Permission, RequestKey, TransactionResult};
 use axum::http::{HeaderMap, StatusCode};
+use gateway::action::{self, PUT_TRANSFER};
+use gateway::{FollowUp, HoldState, KeyScope, PaymentText, Permission, RequestKey, TransactionResult};
 use ledger::{
     Amount, CreateTransferResult, TransactionOutcome, Transfer, TransferFlags, TransferId, TransferReply,
 };
@@ -69,17 +70,20 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
 
 fn booking_response(booking: &Booking) -> RestResult<Booking> {
     let mut response = json_response(booking)?;
-    *response.status_mut() = match booking.status.as_str() {
+    *response.status_mut() = match booking.status {
         _ if booking.repeated => StatusCode::OK,
-        "scheduled" => StatusCode::ACCEPTED,
+        BookingStatus::Scheduled => StatusCode::ACCEPTED,
         _ => StatusCode::CREATED,
     };
     Ok(response)
 }
 
 /// The error for a result other than `created` and `exists`. A repeat gets the reason of the first attempt.
-fn rejection(result: CreateTransferResult, (reply, notes): (&TransferReply, auth::ResultNotes)) -> ApiError {
-    if result.name().starts_with("exists_with_different_") {
+fn rejection(
+    result: CreateTransferResult,
+    (reply, notes): (&TransferReply, gateway::ResultNotes),
+) -> ApiError {
+    if result.is_conflict() {
         return ApiError::TransferConflict {
             result: result.name(),
         };
@@ -114,6 +118,7 @@ async fn put_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>
         .await?;
     let key = key.map(RequestKey::on_any_shard);
     let results = gateway
+        .writes
         .create_transfers(call.auth_request(), events, key.as_ref(), None)
         .await?;
     let (reply, notes) = results.iter().next().ok_or(ApiError::Internal)?;
@@ -122,20 +127,20 @@ async fn put_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>
     }
     let repeated = reply.result == CreateTransferResult::Exists;
     let is_scheduled = transfer.flags.contains(TransferFlags::SCHEDULED)
-        && (!repeated || gateway.is_still_scheduled(call.auth_request(), id).await?);
+        && (!repeated || gateway.reads.is_still_scheduled(call.auth_request(), id).await?);
     let status = match transfer.flags {
-        _ if is_scheduled => "scheduled",
-        flags if flags.contains(TransferFlags::PENDING) => "held",
-        flags if flags.contains(TransferFlags::VOID_PENDING_TRANSFER) => "released",
-        _ => "booked",
+        _ if is_scheduled => BookingStatus::Scheduled,
+        flags if flags.contains(TransferFlags::PENDING) => BookingStatus::Held,
+        flags if flags.contains(TransferFlags::VOID_PENDING_TRANSFER) => BookingStatus::Released,
+        _ => BookingStatus::Booked,
     };
-    let hold_state = match repeated && status == "held" {
+    let hold_state = match repeated && status == BookingStatus::Held {
         true => Some(repeated_hold_state(&state, &call, &[transfer]).await?),
         false => None,
     };
     booking_response(&Booking {
         id: Decimal(id.0),
-        status: status.to_owned(),
+        status,
         timestamp: decimal64(reply.timestamp.0),
         repeated,
         amount: None,
@@ -149,23 +154,30 @@ pub(super) async fn repeated_hold_state(
     call: &Call,
     holds: &[Transfer],
 ) -> Result<String, ApiError> {
-    let mut names = BTreeSet::<String>::new();
+    // `None` is a resolution that the caller may not read.
+    let mut states = BTreeSet::new();
     for hold in holds {
         let found = state
             .gateway
+            .writes
             .repeated_hold_state(call.auth_request(), hold)
             .await?;
-        names.insert(match found {
-            Some(found) => hold_status(hold, &found).state,
-            None => "resolved".to_owned(),
-        });
+        states.insert(found.map(|found| hold_status(hold, &found).state));
     }
-    if names.len() > 1 && names.contains("open") {
+    if states.len() > 1 && states.contains(&Some(State::Open)) {
         return Ok("partly_open".to_owned());
     }
-    let by_precedence = ["posted", "resolved", "voided", "expired"];
-    let name = by_precedence.into_iter().find(|name| names.contains(*name));
-    Ok(name.unwrap_or("open").to_owned())
+    let by_precedence = [
+        Some(State::Posted),
+        None,
+        Some(State::Voided),
+        Some(State::Expired),
+    ];
+    let state = by_precedence.into_iter().find(|it| states.contains(it));
+    Ok(state
+        .unwrap_or(Some(State::Open))
+        .map_or("resolved", State::name)
+        .to_owned())
 }
 
 /// A request that acts on an earlier transfer or transaction, before its body is interpreted.
@@ -192,6 +204,7 @@ impl FollowUpCall<'_> {
             (None, Some(key)) => {
                 let (gateway, request) = (&self.state.gateway, self.call.auth_request());
                 gateway
+                    .writes
                     .derive_follow_up_id(request, scope, key, self.original)
                     .await?
             }
@@ -236,13 +249,13 @@ fn response_with_amount(id: u128, chain: &TransactionResult, amount: Option<u128
     }
     let is_hold = |leg: &Transfer| leg.flags.contains(TransferFlags::PENDING);
     let status = match &chain.transfers {
-        legs if legs.iter().any(records::is_refundable) => "booked",
-        legs if legs.iter().any(is_hold) => "held",
-        _ => "released",
+        legs if legs.iter().any(records::is_refundable) => BookingStatus::Booked,
+        legs if legs.iter().any(is_hold) => BookingStatus::Held,
+        _ => BookingStatus::Released,
     };
     booking_response(&Booking {
         id: Decimal(id),
-        status: status.to_owned(),
+        status,
         timestamp: decimal64(reply_at(0)?.0.timestamp.0),
         repeated: chain.outcome == TransactionOutcome::AlreadyCommitted,
         amount: amount.map(Decimal),
@@ -265,6 +278,7 @@ async fn refund_transfer(state: ApiState, call: Call, mut input: Input<CreateRef
     let refund = origin.follow_up(KeyScope::Refund, id, metadata).await?;
     let result = state
         .gateway
+        .writes
         .refund_transfer(call.auth_request(), original, Some(Amount(amount.0)), &refund)
         .await?;
     refund_response(refund.id, &result)
@@ -289,11 +303,12 @@ async fn reverse_transfer(
     match is_whole {
         Some(true) => follow_up_response(
             reversal.id,
-            &gateway.reverse_chain(request, original, &reversal).await?,
+            &gateway.writes.reverse_chain(request, original, &reversal).await?,
         ),
         _ => refund_response(
             reversal.id,
             &gateway
+                .writes
                 .refund_transfer(request, original, None, &reversal)
                 .await?,
         ),
@@ -314,6 +329,7 @@ async fn preview_transfer(state: ApiState, call: Call, mut input: Input<NewTrans
     let chain = state.gateway.build_transaction(None, vec![transfer], &text)?;
     let preview = state
         .gateway
+        .writes
         .preview(call.auth_request(), &PUT_TRANSFER, chain)
         .await?;
     json_response(&Preview {
@@ -333,7 +349,7 @@ async fn preview_transaction(
         parsed.head.id = unused_id();
     }
     if let Some(date) = parsed.accounting_date {
-        Box::pin(state.gateway.set_accounting_date(
+        Box::pin(state.gateway.writes.set_accounting_date(
             call.auth_request(),
             &mut parsed.head,
             date,
@@ -344,12 +360,13 @@ async fn preview_transaction(
     let (legs, text) = legs_and_text(&state, &call, &mut parsed).await?;
     let preview = state
         .gateway
+        .writes
         .preview_transaction(call.auth_request(), parsed.head.id, legs, &text)
         .await?;
     json_response(&preview_view(&preview))
 }
 
-fn preview_view(preview: &auth::Preview) -> Preview {
+fn preview_view(preview: &gateway::Preview) -> Preview {
     let (index, reply) = preview.deciding_reply;
     let accounts = preview.accounts.iter().map(|account| PreviewedAccount {
         account_id: Decimal(account.id.0),
@@ -366,21 +383,23 @@ fn preview_view(preview: &auth::Preview) -> Preview {
 
 pub(super) fn hold_status(hold: &Transfer, state: &HoldState) -> HoldStatus {
     let (state, resolution) = match state {
-        HoldState::Open => ("open", None),
-        HoldState::Resolved(row) if row.is_expiry => ("expired", Some(row.transfer)),
-        HoldState::Resolved(row) if records::is_refundable(&row.transfer) => ("posted", Some(row.transfer)),
-        HoldState::Resolved(row) => ("voided", Some(row.transfer)),
+        HoldState::Open => (State::Open, None),
+        HoldState::Resolved(row) if row.is_expiry => (State::Expired, Some(row.transfer)),
+        HoldState::Resolved(row) if records::is_refundable(&row.transfer) => {
+            (State::Posted, Some(row.transfer))
+        }
+        HoldState::Resolved(row) => (State::Voided, Some(row.transfer)),
     };
     let timeout_ns = u64::from(hold.timeout) * SECOND_NS;
     HoldStatus {
-        state: state.to_owned(),
+        state,
         expires_at: (timeout_ns > 0).then(|| decimal64(hold.timestamp.0 + timeout_ns)),
         resolved_at: resolution.map(|row| decimal64(row.timestamp.0)),
         resolved_by: resolution
-            .filter(|_| state != "expired")
+            .filter(|_| state != State::Expired)
             .map(|row| Decimal(row.id.0)),
         posted_amount: resolution
-            .filter(|_| state == "posted")
+            .filter(|_| state == State::Posted)
             .map(|row| Decimal(row.amount.0)),
         renewed_by: None,
     }
@@ -389,8 +408,13 @@ pub(super) fn hold_status(hold: &Transfer, state: &HoldState) -> HoldStatus {
 async fn get_transfer(state: ApiState, call: Call, input: Input) -> RestResult<StoredTransfer> {
     let id = TransferId(params::path_id(&input.path_value)?);
     params::parse_query(input.uri.query(), &[])?;
-    let Some(details) = state.gateway.transfer_details(call.auth_request(), id).await? else {
-        let due_times = state.gateway.due_times(call.auth_request(), &[id]).await?;
+    let Some(details) = state
+        .gateway
+        .reads
+        .transfer_details(call.auth_request(), id)
+        .await?
+    else {
+        let due_times = state.gateway.reads.due_times(call.auth_request(), &[id]).await?;
         return Err(match due_times.first() {
             Some(&(_, not_before)) => ApiError::TransferScheduled { not_before },
             None => ApiError::NotFound("transfer"),

@@ -4,9 +4,9 @@
 
 use crate::service::metrics::{LATENCY_BOUNDS_US, LatencyCounts};
 use crate::service::state::ApiState;
-use ::service::tasks::{AsyncTasks, Schedule};
 use api_types::values::Uint64;
 use node::SystemClock;
+use runtime::tasks::{AsyncTasks, Schedule};
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::VecDeque;

@@ -4,8 +4,8 @@
 
 use crate::operations::Operation;
 use crate::service::trace::TraceId;
-use auth::{AuditNotes, Caller, Gateway};
 use evidence::record::{OK, SubjectKind};
+use gateway::{AuditNotes, Caller, Gateway};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -80,7 +80,7 @@ impl PendingRecord {
     pub(crate) fn has_unknown_key(&self) -> bool {
         self.caller
             .as_ref()
-            .is_some_and(|caller| matches!(caller.identity, auth::Identity::Unknown))
+            .is_some_and(|caller| matches!(caller.identity, gateway::Identity::Unknown))
     }
 
     /// Writes the record with an error code, or as a success.

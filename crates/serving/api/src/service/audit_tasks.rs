@@ -3,14 +3,14 @@
 
 use crate::error::ApiError;
 use crate::service::state::ApiState;
-use ::service::tasks::{AsyncTasks, Schedule};
 use anyhow::{Context as _, ensure};
 use audit::{Batch, Dropbox, Trail};
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, Version};
-use controls::ExternalSubject;
+use controls_state::ExternalSubject;
 use node::WriterLocation;
+use runtime::tasks::{AsyncTasks, Schedule};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 use crate::error::ApiError;
 use crate::operations::Operation;
 use crate::service::trace::{RequestLogContext, TraceId};
-use auth::Caller;
+use gateway::Caller;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -50,8 +50,8 @@ pub struct Call {
 
 impl Call {
     /// Converts the call to a gateway request.
-    pub fn auth_request(&self) -> auth::Request<'_> {
-        auth::Request {
+    pub fn auth_request(&self) -> gateway::Request<'_> {
+        gateway::Request {
             action: &self.operation.action,
             caller: &self.caller,
             deadline: self.deadline,

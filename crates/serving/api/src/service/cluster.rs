@@ -6,21 +6,19 @@
 use crate::error::ApiError;
 use crate::operations::RequiredNode;
 use crate::service::call::RequestContext;
-use crate::service::peer_connector::{PeerConnector, peer_connector};
-use crate::service::read_balancing::{ConnectionHandle, ReadBalancer};
+use crate::service::read_balancing::ReadBalancer;
 use crate::service::stages::{self, Stage};
 use crate::service::writer_wait::WriterWait;
 use crate::service::{trace, writer_change};
-use auth::{Gateway, Identity};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, Version, header};
 use axum::middleware::Next;
 use axum::response::Response;
-use connect::Tls;
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::{TokioExecutor, TokioTimer};
+use gateway::{Gateway, Identity};
+use http_server::ConnectionHandle;
 use node::{ClusterView, MemberAddress, WriterLocation};
+use shard_network::Forwarder;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -28,42 +26,10 @@ use std::time::{Duration, Instant};
 pub(crate) const FORWARDED_BY: HeaderName = HeaderName::from_static("shanraq-forwarded-by");
 /// The retry delay while there is no writer.
 const NO_WRITER_RETRY_AFTER: Duration = Duration::from_millis(100);
-/// A connected writer that stays silent for this long is considered down.
-const KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// The same for the writer of this shard, whose replacement ends the wait sooner.
-const OWN_WRITER_SILENCE_MAX: Duration = Duration::from_secs(5);
-/// How much of a response is buffered for a client that does not read it.
-const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-/// The protocol's maximum, so that stalled clients cannot use up the window of the others.
-const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 
 /// Response extension that names the node to which the request was forwarded.
 #[derive(Clone)]
 pub(crate) struct ForwardedTo(pub String);
-
-/// The HTTP client that forwards requests.
-pub(crate) type Forwarder = Client<PeerConnector, Body>;
-
-/// Forwarded requests are multiplexed over a few HTTP/2 connections.
-pub(crate) fn build_forwarder(tls: Tls) -> Forwarder {
-    forwarder_with_timeout(tls, KEEP_ALIVE)
-}
-
-/// The client of [`Cluster::forward`], which waits for a busy writer.
-pub(crate) fn build_writer_forwarder(tls: Tls) -> Forwarder {
-    forwarder_with_timeout(tls, OWN_WRITER_SILENCE_MAX)
-}
-
-fn forwarder_with_timeout(tls: Tls, ping_timeout: Duration) -> Forwarder {
-    Client::builder(TokioExecutor::new())
-        .http2_only(true)
-        .timer(TokioTimer::new())
-        .http2_initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .http2_initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .http2_keep_alive_interval(KEEP_ALIVE)
-        .http2_keep_alive_timeout(ping_timeout)
-        .build(peer_connector(tls, KEEP_ALIVE + ping_timeout))
-}
 
 /// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

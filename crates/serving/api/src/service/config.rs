@@ -4,14 +4,13 @@ use crate::service::bounds::LiveBounds;
 use crate::service::monitoring::{Monitoring, Standalone};
 use crate::service::settings::SharedSettingsStatus;
 use crate::service::webhooks::WebhookConfig;
-use ::service::tasks::TaskStatuses;
-pub use ::service::tls_config::ServerTls;
-use identity::local::RelyingParty;
+use login_methods::local::RelyingParty;
 use metrics::Collector;
-use node::ShardId;
-use std::collections::BTreeMap;
+use runtime::tasks::TaskStatuses;
+pub use runtime::tls_config::ServerTls;
+use shard_network::{FencingConfig, PeerProbe, ShardsConfig};
 use std::net::IpAddr;
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 use traces::TraceOptions;
 
@@ -39,7 +38,7 @@ pub struct ApiConfig {
     /// port.
     pub relying_party: Option<RelyingParty>,
     /// How identity providers and witnesses are reached.
-    pub outbound: auth::OutboundConfig,
+    pub outbound: gateway::OutboundConfig,
     /// How long a client may take to reveal its protocol, including the TLS handshake, and to send the head
     /// of an HTTP/1.1 request.
     pub head_timeout: Duration,
@@ -68,41 +67,19 @@ pub struct ApiConfig {
     pub console: Option<axum::Router>,
     /// How the node reaches other shards. Default: it cannot.
     pub shards: Option<ShardsConfig>,
-    /// Why the data directory may not write for its shard. Default: it may.
-    pub writer_refusal: Option<super::shard_writers::WriterRefusal>,
-    /// Whether the data directory comes from `restore --test`. Default: false.
-    pub is_test_restore: bool,
-    /// Where the node remembers the addresses of all shards. Default: nowhere.
-    pub shard_peers_file: Option<std::path::PathBuf>,
-    /// Where the node remembers the newest known block of each shard. Default: nowhere.
-    pub shard_marks_file: Option<std::path::PathBuf>,
+    pub fencing: FencingConfig,
     /// Where webhooks may be sent. Default: nowhere.
     pub webhooks: WebhookConfig,
 }
 
-/// Where the other shards of a ledger run.
-#[derive(Clone, Debug)]
-pub enum ShardsConfig {
-    /// In this process.
-    Embedded(Arc<EmbeddedShards>),
-    /// In processes of their own, which find each other through shard 0.
-    Remote {
-        /// The `host:port` at which other shards reach this node.
-        advertise: String,
-        /// On an added shard, the `host:port` of each node of shard 0 that can be its writer.
-        first_shard: Vec<String>,
-    },
-}
-
-/// The member routes of the shards that are running in one process.
-#[derive(Debug, Default)]
-pub struct EmbeddedShards(pub(crate) RwLock<BTreeMap<ShardId, axum::Router>>);
-
-impl ShardsConfig {
-    /// Whether this shard runs in this process and answers the others.
-    #[must_use]
-    pub fn serves(&self, shard: u32) -> bool {
-        matches!(self, Self::Embedded(shards) if shards.0.read().is_ok_and(|it| it.contains_key(&ShardId(shard))))
+impl ApiConfig {
+    /// Asks the processes of other shards, as a holder of these keys.
+    pub fn peer_probe(&self, keys: storage::KeyRing) -> PeerProbe {
+        PeerProbe {
+            config: self.fencing.clone(),
+            tls: self.tls.outbound.clone(),
+            keys,
+        }
     }
 }
 
@@ -118,9 +95,9 @@ impl Default for ApiConfig {
             load_balancers: Vec::new(),
             tls: ServerTls::default(),
             relying_party: None,
-            outbound: auth::OutboundConfig::default(),
-            head_timeout: Duration::from_secs(10),
-            write_timeout: Duration::from_secs(60),
+            outbound: gateway::OutboundConfig::default(),
+            head_timeout: http_server::HEAD_TIMEOUT,
+            write_timeout: http_server::WRITE_TIMEOUT,
             drain_timeout: Duration::from_secs(10),
             traces: None,
             tasks: Arc::default(),
@@ -132,10 +109,7 @@ impl Default for ApiConfig {
             audit_dropbox: None,
             console: None,
             shards: None,
-            writer_refusal: None,
-            is_test_restore: false,
-            shard_peers_file: None,
-            shard_marks_file: None,
+            fencing: FencingConfig::default(),
             webhooks: WebhookConfig::default(),
         }
     }

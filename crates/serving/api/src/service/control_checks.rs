@@ -6,11 +6,11 @@ use crate::error::ApiError;
 use crate::service::monitoring::Backups;
 use crate::service::role_conflicts::role_conflicts;
 use crate::service::state::ApiState;
-use ::service::tasks::{AsyncTasks, Schedule};
 use connect::tls::Listener;
 use controls_report::facts::{Archive, Drill, Facts, Transport};
 use controls_report::{CONTROLS, Failure, Report, Status};
 use metrics::Exposition;
+use runtime::tasks::{AsyncTasks, Schedule};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -132,7 +132,7 @@ impl ApiState {
                     omits_shards: self.gateway.shard_count() > 1,
                 }),
             }),
-            ..self.gateway.control_facts()
+            ..self.gateway.controls.control_facts()
         }
     }
 }

@@ -2,13 +2,13 @@
 
 use crate::error::ApiError;
 use crate::service::state::ApiState;
-use ::service::tasks::{AsyncTasks, Schedule};
 use anyhow::ensure;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, Version};
 use controls_report::Failure;
 use node::WriterLocation;
+use runtime::tasks::{AsyncTasks, Schedule};
 use std::time::Duration;
 use tokio::time::timeout;
 

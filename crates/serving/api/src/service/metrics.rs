@@ -262,7 +262,7 @@ impl Metrics {
 mod tests {
     use super::*;
     use crate::operations::{RequiredNode, RestBinding};
-    use auth::action;
+    use gateway::action;
 
     #[test]
     fn counts_and_cumulative_buckets_are_written_by_operation() {

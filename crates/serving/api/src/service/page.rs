@@ -1,6 +1,6 @@
 //! Page tokens. They are opaque to clients, versioned, and valid only for the kind of list that issued them.
 
-use auth::PageToken;
+use gateway::PageToken;
 use ledger::{RowNumber, TimestampNs, TransferId};
 
 /// The kind of item in a list.

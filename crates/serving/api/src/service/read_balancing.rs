@@ -6,12 +6,10 @@
 
 use crate::service::metrics::LATENCY_BOUNDS_US;
 use ::metrics::{DurationHistogram, Exposition};
-use axum::http::{HeaderValue, Version, header};
-use axum::response::Response;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use http_server::ConnectionHandle;
+use std::sync::atomic::Ordering;
+use std::sync::{Mutex, MutexGuard};
 use std::time::Instant;
-use tokio::sync::Notify;
 
 /// The read rate is averaged over this many whole seconds.
 const RATE_WINDOW_S: u64 = 5;
@@ -31,17 +29,6 @@ pub struct ReadBalancer {
     created_at: Instant,
     state: Mutex<BalancerState>,
     pub(crate) latency: DurationHistogram<{ LATENCY_BOUNDS_US.len() }>,
-}
-
-/// A handle on a client connection. Clones refer to the same connection.
-#[derive(Clone, Default)]
-pub(crate) struct ConnectionHandle(Arc<ConnectionState>);
-
-#[derive(Default)]
-struct ConnectionState {
-    /// One more than the last round in which the connection read, or 0 before its first read.
-    last_round_plus_one: AtomicU64,
-    close_requested: Notify,
 }
 
 /// The balancing state. It reads no clock: times are seconds since the node started.
@@ -113,23 +100,6 @@ impl ReadBalancer {
     }
 }
 
-impl ConnectionHandle {
-    /// Closes the connection after this response without losing a request: HTTP/2's GOAWAY names the last
-    /// stream served, and HTTP/1.1 has only one request at a time.
-    pub(crate) fn close_after(&self, version: Version, response: &mut Response) {
-        if version == Version::HTTP_2 {
-            return self.0.close_requested.notify_one();
-        }
-        let close = HeaderValue::from_static("close");
-        response.headers_mut().insert(header::CONNECTION, close);
-    }
-
-    /// Completes when the connection should shut down gracefully. Cancel safe.
-    pub(crate) async fn close_requested(&self) {
-        self.0.close_requested.notified().await;
-    }
-}
-
 impl BalancerState {
     fn record_read(
         &mut self,
@@ -146,10 +116,7 @@ impl BalancerState {
             (self.round, self.closes_owed, self.closed_in_round) = (round, 0.5, 0);
         }
         // A new connection is left alone for the current round.
-        let last_round_plus_one = connection
-            .0
-            .last_round_plus_one
-            .swap(round + 1, Ordering::Relaxed);
+        let last_round_plus_one = connection.mark().swap(round + 1, Ordering::Relaxed);
         if last_round_plus_one == 0
             || last_round_plus_one == round + 1
             || self.closed_in_round == CLOSES_PER_ROUND_MAX

@@ -1,9 +1,9 @@
 //! Readiness and deep health checks, as reported by `/readyz`, `/healthz/deep` and the gRPC health service.
 
 use crate::service::state::ApiState;
-use ::service::tasks::{AsyncTasks, Schedule};
 use node::WriterLocation;
 use node::problems::{self, Problem};
+use runtime::tasks::{AsyncTasks, Schedule};
 use std::time::{Duration, Instant};
 
 /// The role that a readiness check asks about.

@@ -8,6 +8,7 @@ use super::spool::Spool;
 use crate::error::{ApiError, ErrorLocation};
 use axum::body::{Body, BodyDataStream, Bytes, HttpBody as _};
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use std::io::Write as _;
 use std::time::Duration;
 
@@ -46,14 +47,16 @@ async fn spool_body(body: Body, limit_bytes: usize) -> Result<Spool, ApiError> {
 }
 
 /// The body of another shard's response, once the current request has the memory to decode it.
-pub(crate) async fn receive_response(body: Body, limit_bytes: usize) -> Result<Bytes, ApiError> {
-    let spool = spool_body(body, limit_bytes).await?;
-    if let Some(allowance) = budget::Allowance::current() {
-        while !allowance.try_reserve(2 * spool.len() as u64)? {
-            tokio::time::sleep(budget::RETRY_INTERVAL).await;
+pub(crate) fn receive_response(body: Body) -> BoxFuture<'static, Option<Bytes>> {
+    Box::pin(async {
+        let spool = spool_body(body, shard_network::BODY_BYTES_MAX).await.ok()?;
+        if let Some(allowance) = budget::Allowance::current() {
+            while !allowance.try_reserve(2 * spool.len() as u64).ok()? {
+                tokio::time::sleep(budget::RETRY_INTERVAL).await;
+            }
         }
-    }
-    spool.into_bytes().map_err(spool_error)
+        spool.into_bytes().map_err(spool_error).ok()
+    })
 }
 
 /// Adds to a body that is being received. Fails if there is no room for it anywhere.

@@ -1,7 +1,7 @@
 //! The roles that one user should not combine.
 
-use access::{ADMINISTRATOR, Actor, SECURITY_OFFICER};
-use controls::APPROVER;
+use access_state::{ADMINISTRATOR, Actor, SECURITY_OFFICER};
+use controls_state::APPROVER;
 
 /// Roles that one user should not combine, and why.
 const CONFLICTS: [(&str, &[&str], &str); 5] = [

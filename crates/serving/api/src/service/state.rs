@@ -11,14 +11,14 @@ use crate::service::config::ApiConfig;
 use crate::service::control_checks::ControlChecks;
 use crate::service::idempotency::idempotency_key;
 use crate::service::metrics::Metrics;
-use crate::service::shard_network::ShardNetwork;
 use crate::service::webhooks::Deliveries;
 use crate::service::workers::Workers;
 use crate::service::write_admission::WriteAdmission;
-use auth::{Gateway, PaymentText, RequestKey, TransactionResult};
 use axum::http::HeaderMap;
+use gateway::{Gateway, PaymentText, RequestKey, TransactionResult};
 use ledger::{Posting, TransactionError, TransactionHead, Transfer, TransferId};
 use node::NodeStatus;
+use shard_network::{LocalShard, ShardNetwork};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -66,6 +66,7 @@ pub struct ApiServices {
     pub cluster: Option<Cluster>,
     /// Set if the node may have other shards.
     pub shards: Option<Arc<ShardNetwork>>,
+    pub local_shard: LocalShard,
 }
 
 /// When the node was last probed, and whether it passed.
@@ -107,6 +108,7 @@ impl ApiState {
             Some(header_value) => Ok(Some(
                 Box::pin(
                     self.gateway
+                        .writes
                         .request_key(call.auth_request(), header_value, kind_and_count),
                 )
                 .await?,
@@ -127,6 +129,7 @@ impl ApiState {
         let legs = split_transaction(&self.gateway, head, postings)?;
         let result = self
             .gateway
+            .writes
             .create_transaction(call.auth_request(), head.id, &legs, text, key)
             .await?;
         Ok((result.transfers.iter().map(|leg| leg.id).collect(), result))

@@ -1,9 +1,9 @@
 //! Trace ids that identify a request in the logs of every node that it reaches. Implements `traceparent` (W3C
 //! Trace Context).
 
-pub use ::service::request_context::{RequestLogContext, TraceId};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use data_encoding::HEXLOWER;
+pub use runtime::request_context::{RequestLogContext, TraceId};
 
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 /// Vendor-specific trace data. It is meaningless without `traceparent`.

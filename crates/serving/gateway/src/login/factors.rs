@@ -2,11 +2,12 @@
 //! and recovery codes. Passkeys have their own module.
 
 use super::secrets::Secrets;
-use super::{LoginService, SECOND_NS, passkeys, set_credential};
-use access::{Actor, Change, Credential};
-use identity::Seed;
-use identity::local::{RecoveryCodes, Totp, TotpStep};
+use super::{LoginService, passkeys, set_credential};
+use crate::authorizer::SECOND_NS;
+use access_state::{Actor, Change, Credential};
 use ledger::TimestampNs;
+use login_methods::Seed;
+use login_methods::local::{RecoveryCodes, Totp, TotpStep};
 use serde::{Deserialize, Serialize};
 
 const TOTP_KIND: &str = "totp";

@@ -3,19 +3,19 @@
 
 use super::secrets::Secrets;
 use crate::OutboundConfig;
-use access::{Access, Actor};
+use access_state::{Access, Actor, ISSUER_SETTING_PREFIX};
 use arc_swap::ArcSwapOption;
 use connect::Secret;
-use identity::issuer::{Assurance, BearerVerifier, Identity, Issuer, IssuerSettings, SignOn, SignOnSettings};
-use identity::{IdentityError, Seed};
 use ledger::TimestampNs;
+use login_methods::issuer::{
+    Assurance, BearerVerifier, Identity, Issuer, IssuerSettings, SignOn, SignOnSettings,
+};
+use login_methods::{IdentityError, Seed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The prefix of the access settings that define issuers.
-pub(crate) const ISSUER_SETTING_PREFIX: &str = "issuer.";
 /// How many verified tokens are cached.
 const CACHED_TOKENS_MAX: usize = 10_000;
 /// How often to check whether issuers need a refresh. Their keys are fetched once an hour.
@@ -300,7 +300,7 @@ impl SignOnProvider {
         query: &str,
         now: TimestampNs,
     ) -> Result<Identity, IdentityError> {
-        let pending = identity::issuer::PendingSignOn::from_text(pending)?;
+        let pending = login_methods::issuer::PendingSignOn::from_text(pending)?;
         self.sign_on.finish(&pending, query, now)
     }
 

@@ -8,14 +8,13 @@ use super::passkeys::{OwnPasskey, PASSKEY_FACTOR, has_primary_credential, remove
 use super::sessions::own_access_only;
 use super::{
     AuthenticatedUser, LoginAttempt, NewSession, PASSWORD_KIND, PasskeyChallenge, PasskeyResponse,
-    PasswordLogin, has_password, with_expected_revision,
+    PasswordLogin, factors, has_password, is_invitation, sign_on_issuer, with_expected_revision,
 };
-use super::{factors, is_invitation, sign_on_issuer};
 use crate::authorizer::{SECOND_NS, current_user};
 use crate::users::revoke;
-use crate::{AuthError, Gateway, Request};
-use access::{Access, Actor, ActorKind, Change, ChangeResult, Key};
-use identity::local::find_weakness;
+use crate::{AuthError, Logins, Request};
+use access_state::{Access, Actor, ActorKind, Change, ChangeResult, Key};
+use login_methods::local::find_weakness;
 use node::SystemClock;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,7 +35,7 @@ pub struct CredentialUpdate {
     pub code: Option<String>,
 }
 
-impl Gateway {
+impl Logins {
     /// The caller, if they may use this operation on their own account.
     pub(super) fn calling_user(&self, request: Request<'_>) -> Result<Arc<Actor>, AuthError> {
         self.admit(request.caller, request.action)?;
@@ -71,7 +70,7 @@ impl Gateway {
     /// a valid code.
     pub fn begin_totp_enrollment(&self, request: Request<'_>) -> Result<TotpEnrollment, AuthError> {
         Ok(self
-            .logins
+            .login_service
             .begin_totp(&*self.calling_person(request)?, SystemClock::wall_clock_now()))
     }
 
@@ -112,7 +111,7 @@ impl Gateway {
                 AuthError::invalid_field(if detail == WRONG_CODE { "/code" } else { "/factor" }, detail)
             };
             let new_factor = self
-                .logins
+                .login_service
                 .finish_totp(&person, &enrollment, &code, now)
                 .map_err(invalid)?;
             authenticated.changes.extend(new_factor.changes);
@@ -167,12 +166,12 @@ impl Gateway {
     /// The challenge for a login: for any passkey, or for one of the named person's passkeys as a second
     /// factor.
     pub fn begin_passkey_login(&self, name: Option<&str>) -> Result<PasskeyChallenge, AuthError> {
-        self.logins
+        self.login_service
             .login_challenge(&self.node.access(), name, SystemClock::wall_clock_now())
     }
 
     pub fn own_passkeys(&self, request: Request<'_>) -> Result<Vec<OwnPasskey>, AuthError> {
-        Ok(self.logins.passkeys(&*self.calling_person(request)?))
+        Ok(self.login_service.passkeys(&*self.calling_person(request)?))
     }
 
     /// The challenge with which a device creates a passkey.
@@ -182,7 +181,7 @@ impl Gateway {
         if !is_reset {
             require_recent_login(request, &person)?;
         }
-        self.logins
+        self.login_service
             .begin_passkey(&person, is_reset, SystemClock::wall_clock_now())
     }
 
@@ -213,7 +212,11 @@ impl Gateway {
         authenticated.factors.insert(PASSKEY_FACTOR.to_owned());
         authenticated.second_factor_at = Some(now.0);
         let mut recovery_codes = Vec::new();
-        if let Some(codes) = self.logins.first_recovery_codes(&person).filter(|_| !is_reset) {
+        if let Some(codes) = self
+            .login_service
+            .first_recovery_codes(&person)
+            .filter(|_| !is_reset)
+        {
             authenticated.changes.extend(codes.changes);
             recovery_codes = codes.recovery_codes;
         }
@@ -228,7 +231,7 @@ impl Gateway {
     /// Removes a passkey, and revokes the person's other sessions.
     pub async fn remove_own_passkey(&self, request: Request<'_>, id: &str) -> Result<(), AuthError> {
         let person = self.calling_person(request)?;
-        let passkeys = self.logins.passkeys(&person);
+        let passkeys = self.login_service.passkeys(&person);
         let removed = passkeys
             .iter()
             .find(|passkey| passkey.id() == id)
@@ -248,7 +251,9 @@ impl Gateway {
             &person,
             request.caller.key(),
         ));
-        self.apply_changes_or_fail(request, person.number, changes).await
+        self.users
+            .apply_changes_or_fail(request, person.number, changes)
+            .await
     }
 }
 
@@ -271,7 +276,7 @@ fn is_credential_reset(request: Request<'_>, person: &Actor) -> Result<bool, Aut
 
 fn without_credentials(person: &Arc<Actor>) -> AuthenticatedUser {
     AuthenticatedUser {
-        changes: remove_credentials(person, |kind| !access::is_link_kind(kind)),
+        changes: remove_credentials(person, |kind| !access_state::is_link_kind(kind)),
         factors: BTreeSet::new(),
         second_factor_at: None,
         is_signed_on: false,

@@ -6,15 +6,15 @@ use super::{
     with_expected_revision,
 };
 use crate::AuthError;
-use access::{Access, Actor, Change, Credential};
+use access_state::{Access, Actor, Change, Credential};
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::rand;
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
-use identity::local::{
+use ledger::{ActorId, TimestampNs};
+use login_methods::local::{
     ClientTrust, Passkey, PasskeyError, PasskeyUser, PendingPasskey, RelyingParty, network_of,
 };
-use identity::{IdentityError, Seed};
-use ledger::{ActorId, TimestampNs};
+use login_methods::{IdentityError, Seed};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;

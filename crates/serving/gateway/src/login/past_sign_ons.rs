@@ -5,10 +5,10 @@
 //! process, only when a sign-on would otherwise be rejected, and only up to the first block in which this
 //! version wrote a link or a credential marker.
 
-use super::issuers::{ISSUER_SETTING_PREFIX, IssuerSetting};
+use super::issuers::IssuerSetting;
 use super::sign_on_issuer;
-use crate::{AuthError, Gateway};
-use access::{Change, ChangeResult};
+use crate::{AuthError, Logins};
+use access_state::{Change, ChangeResult, ISSUER_SETTING_PREFIX};
 use journal::{Block, Results};
 use ledger::Height;
 use node::{Node, ReadError};
@@ -50,7 +50,7 @@ struct JournalScan {
     signed_on_users: HashSet<(String, NameRule)>,
 }
 
-impl Gateway {
+impl Logins {
     /// Whether this user signed on under this rule without being linked. A scan that outlasts the deadline
     /// continues in the background.
     pub(super) async fn signed_on_before_links(

@@ -2,7 +2,7 @@
 
 use aws_lc_rs::rand;
 use data_encoding::BASE64URL_NOPAD;
-use identity::MacKey;
+use login_methods::MacKey;
 use std::sync::Arc;
 use storage::{DataKey, Derived, KeyRing, Nonce, TAG_BYTES};
 

@@ -2,10 +2,10 @@
 
 use super::{AuthenticatedUser, LoginAttempt, LoginService, PasskeyResponse};
 use crate::authorizer::{SECOND_NS, needs_second_factor};
-use crate::{AuthError, Gateway, Permission, Request};
-use access::{Access, Change, ChangeResult, Key, Session};
-use identity::local::network_of;
+use crate::{AuthError, Logins, Permission, Request};
+use access_state::{Access, Change, ChangeResult, Key, Session};
 use ledger::TimestampNs;
+use login_methods::local::network_of;
 use node::{Preconditions, SubmitError, SystemClock};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ pub(crate) fn own_access_only() -> BTreeSet<String> {
     BTreeSet::from([Permission::OwnAccess.name().to_owned()])
 }
 
-impl Gateway {
+impl Logins {
     pub async fn log_in(&self, request: Request<'_>, login: PasswordLogin) -> Result<NewSession, AuthError> {
         let network = request.caller.client_ip;
         request.note_user(&self.node.access(), &login.name);
@@ -105,7 +105,7 @@ impl Gateway {
         &self,
         work: impl FnOnce(&LoginService, &Access, TimestampNs) -> Result<T, AuthError> + Send + 'static,
     ) -> Result<T, AuthError> {
-        let (logins, access) = (self.logins.clone(), self.node.access());
+        let (logins, access) = (self.login_service.clone(), self.node.access());
         let task = tokio::task::spawn_blocking(move || work(&logins, &access, SystemClock::wall_clock_now()));
         task.await.map_err(|_| AuthError::Internal)?
     }
@@ -127,7 +127,7 @@ impl Gateway {
             expires_at_ns: now.0 + SESSION_LIFETIME_NS,
             lifetime_s: SESSION_LIFETIME_NS / SECOND_NS,
             scope: (!is_full_session).then(own_access_only),
-            device_token: self.logins.device_token(&person, now),
+            device_token: self.login_service.device_token(&person, now),
             recovery_codes: Vec::new(),
         };
         let key = Key {
@@ -147,6 +147,7 @@ impl Gateway {
             key,
         });
         match self
+            .users
             .apply_changes(request, person.number, changes, Preconditions::default())
             .await?
         {
@@ -186,7 +187,8 @@ impl Gateway {
         {
             return Err(AuthError::NotFound("key"));
         }
-        self.apply_changes_or_fail(request, user.number, vec![Change::EndKey { id, at: at_ns }])
+        self.users
+            .apply_changes_or_fail(request, user.number, vec![Change::EndKey { id, at: at_ns }])
             .await
     }
 }

@@ -11,12 +11,12 @@ use crate::authorizer::SECOND_NS;
 use crate::caller::TokenClaims;
 use crate::users::privileges::check_user_change;
 use crate::users::promotion;
-use crate::{AuthError, Gateway, Request};
-use access::{Access, Actor, ActorKind, Change, ChangeResult, Key};
+use crate::{AuthError, Logins, Request};
+use access_state::{Access, Actor, ActorKind, Change, ChangeResult, Key};
 use aws_lc_rs::digest::{SHA256, digest};
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
-use identity::issuer::Identity;
 use ledger::ActorId;
+use login_methods::issuer::Identity;
 use node::{Preconditions, SubmitError, SystemClock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -79,11 +79,11 @@ fn local_name(claimed: &str) -> String {
     // Leaves room for a hyphen and the hash in hexadecimal.
     const KEPT_CHARS: usize = NAME_CHARS_MAX - 1 - 2 * HASH_BYTES;
     let folded = claimed.to_ascii_lowercase();
-    if access::is_valid_user_name(&folded) {
+    if access_state::is_valid_user_name(&folded) {
         return folded;
     }
     let sanitize = |letter: char| {
-        if access::is_valid_user_name(letter.encode_utf8(&mut [0; 4])) {
+        if access_state::is_valid_user_name(letter.encode_utf8(&mut [0; 4])) {
             letter
         } else {
             '-'
@@ -142,10 +142,10 @@ fn sign_on_purpose(issuer: &str) -> String {
     format!("sign-on at {issuer}")
 }
 
-impl Gateway {
+impl Logins {
     /// The single sign-on provider with this name.
     pub fn sign_on_provider(&self, name: &str) -> Result<Arc<SignOnProvider>, AuthError> {
-        self.logins
+        self.login_service
             .provider(&self.node.access(), name)
             .ok_or(AuthError::NotFound("identity provider"))
     }
@@ -163,7 +163,7 @@ impl Gateway {
             .await?;
         Ok((
             url,
-            self.logins.encrypt(
+            self.login_service.encrypt(
                 &sign_on_purpose(&provider.name),
                 &SignOnState { pending, destination },
             ),
@@ -179,8 +179,10 @@ impl Gateway {
         encrypted_state: Option<&str>,
         query: String,
     ) -> Result<(SignedOnUser, T), AuthError> {
-        let state = encrypted_state
-            .and_then(|encrypted| self.logins.decrypt(&sign_on_purpose(&provider.name), encrypted));
+        let state = encrypted_state.and_then(|encrypted| {
+            self.login_service
+                .decrypt(&sign_on_purpose(&provider.name), encrypted)
+        });
         let SignOnState { pending, destination } = state.ok_or(AuthError::Unauthenticated(
             "this browser has no login in progress; start again and use a single browser",
         ))?;
@@ -245,10 +247,14 @@ impl Gateway {
             // After a change, the next iteration checks the result.
             let preconditions = Preconditions {
                 access_revision: Some(access.revision()),
-                exception: Some(controls::Exception::SignOn),
+                exception: Some(controls_state::Exception::SignOn),
                 ..Preconditions::default()
             };
-            match self.apply_changes(request, author, changes, preconditions).await {
+            match self
+                .users
+                .apply_changes(request, author, changes, preconditions)
+                .await
+            {
                 Ok(ChangeResult::Done) | Err(AuthError::Submit(SubmitError::PreconditionFailed)) => {}
                 Ok(rejection) => {
                     return Err(AuthError::access_change_rejected(format!(
@@ -321,8 +327,8 @@ impl Gateway {
         signed_on: SignedOnUser,
     ) -> Result<NewSession, AuthError> {
         let access = self.node.access();
-        let provider =
-            issuer_in_factors(&signed_on.factors).and_then(|issuer| self.logins.provider(&access, issuer));
+        let provider = issuer_in_factors(&signed_on.factors)
+            .and_then(|issuer| self.login_service.provider(&access, issuer));
         let is_linked = |person: &&Arc<Actor>| {
             let mut links = person.links();
             links.any(|(url, _)| {
@@ -355,7 +361,7 @@ impl Gateway {
             challenge,
             made: SystemClock::wall_clock_now().0,
         };
-        self.logins.encrypt(TICKET_PURPOSE, &ticket)
+        self.login_service.encrypt(TICKET_PURPOSE, &ticket)
     }
 
     pub async fn redeem_ticket(
@@ -368,7 +374,10 @@ impl Gateway {
             challenge(verifier) == ticket.challenge
                 && SystemClock::wall_clock_now().0.saturating_sub(ticket.made) <= TICKET_LIFETIME_NS
         };
-        let ticket = self.logins.decrypt(TICKET_PURPOSE, ticket).filter(is_valid);
+        let ticket = self
+            .login_service
+            .decrypt(TICKET_PURPOSE, ticket)
+            .filter(is_valid);
         self.open_signed_on_session(request, ticket.ok_or(AuthError::LoginRefused)?.signed_on)
             .await
     }
@@ -454,7 +463,7 @@ mod tests {
         let names: BTreeSet<String> = claims.into_iter().map(local_name).collect();
         assert_eq!(names.len(), claims.len(), "{names:?}");
         assert!(
-            names.iter().all(|name| access::is_valid_user_name(name)),
+            names.iter().all(|name| access_state::is_valid_user_name(name)),
             "{names:?}"
         );
     }

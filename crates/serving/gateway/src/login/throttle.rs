@@ -2,9 +2,9 @@
 //!
 //! The state lives in the writer's memory, so it resets when the writer changes.
 
-use access::Access;
-use identity::local::{ClientTrust, LoginAttempts};
+use access_state::Access;
 use ledger::TimestampNs;
+use login_methods::local::{ClientTrust, LoginAttempts};
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 

@@ -1,10 +1,10 @@
 //! Configures identity providers, and links users to their accounts there.
 
 use super::{Manager, privileges, promotion, revoke};
-use crate::login::{ISSUER_SETTING_PREFIX, IssuerSetting, sign_on_issuer, stored_issuers};
-use crate::{AuthError, Gateway, Request};
-use access::{Access, Actor, Change};
-use identity::IdentityError;
+use crate::login::{IssuerSetting, sign_on_issuer, stored_issuers};
+use crate::{AuthError, Request, Users};
+use access_state::{Access, Actor, Change, ISSUER_SETTING_PREFIX};
+use login_methods::IdentityError;
 
 fn stored_issuer(access: &Access, name: &str) -> Option<IssuerSetting> {
     IssuerSetting::from_json(access.setting(&format!("{ISSUER_SETTING_PREFIX}{name}"))?).ok()
@@ -19,7 +19,7 @@ pub fn issuer_name_of<'a>(access: &'a Access, url: &'a str) -> &'a str {
         .map_or(url, |(name, _)| name)
 }
 
-impl Gateway {
+impl Users {
     /// Trusts an identity provider, or replaces its settings. `secret` is the client secret.
     pub async fn set_issuer(
         &self,
@@ -30,7 +30,7 @@ impl Gateway {
     ) -> Result<(), AuthError> {
         setting.set_by = u64::try_from(request.caller.actor_id().0).map_err(|_| AuthError::Internal)?;
         if let (Some(sign_on), Some(secret)) = (&mut setting.sign_on, secret) {
-            sign_on.secret = Some(self.logins.encrypt_client_secret(&name, &secret));
+            sign_on.secret = Some(self.login_service.encrypt_client_secret(&name, &secret));
         }
         self.manage_access(request, |access, manager| {
             if let Some(manager) = manager {
@@ -41,7 +41,7 @@ impl Gateway {
                     stored_issuer(access, &name).iter().chain([&setting]),
                 )?;
             }
-            self.logins
+            self.login_service
                 .check_issuer(access, &name, &setting)
                 .map_err(|error| to_field_error(&error))?;
             Ok(vec![Change::Set {

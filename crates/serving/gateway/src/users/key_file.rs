@@ -4,8 +4,8 @@
 use super::{IssuedKey, revoke};
 use crate::authenticator::is_one_of;
 use crate::authorizer::{CurrentUser, SECOND_NS};
-use crate::{AuthError, Gateway, Request, login};
-use access::{ADMINISTRATOR, Access, Actor, ActorKind, Change, Key, first_administrator_changes};
+use crate::{AuthError, Request, Users, login};
+use access_state::{ADMINISTRATOR, Access, Actor, ActorKind, Change, Key, first_administrator_changes};
 use ledger::TimestampNs;
 use node::{Preconditions, SystemClock};
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,7 +75,7 @@ pub fn without_approval(recovery_message: &str) -> String {
     format!("{recovery_message} without approval")
 }
 
-impl Gateway {
+impl Users {
     /// Checks that the proof was made with the key file within the last few minutes.
     fn check_proof(
         &self,
@@ -156,7 +156,7 @@ impl Gateway {
             ..key
         };
         let preconditions = Preconditions {
-            exception: Some(controls::Exception::Recovery {
+            exception: Some(controls_state::Exception::Recovery {
                 name: params.name.clone(),
                 disables_approval: params.disables_approval,
             }),

@@ -2,14 +2,14 @@
 
 use super::{Manager, privileges};
 use crate::authorizer::{SECOND_NS, current_user, policy_environment};
-use crate::{AuthError, Caller, Gateway, Permission, Request, evaluator};
-use access::{Access, Actor, Change};
+use crate::{AuthError, Caller, Permission, Request, Users, evaluator};
+use access_state::{Access, Actor, Change};
 use node::{SubmitError, SystemClock};
 use policy::{Environment, Event, Policies, Verdict};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-impl Gateway {
+impl Users {
     /// Validates policies and replaces the current ones. With `expected_current`, the current ones must match it.
     /// Returns warnings. It calls [`budget::begin_changes`] once the policies are checked.
     pub async fn set_policies(

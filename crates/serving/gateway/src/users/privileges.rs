@@ -7,7 +7,7 @@
 use crate::authorizer::CurrentUser;
 use crate::login::{IssuerSetting, is_invitation};
 use crate::{Action, AuthError, evaluator};
-use access::{ADMINISTRATOR, Access, Actor, Change, Key};
+use access_state::{ADMINISTRATOR, Access, Actor, Change, Key};
 use policy::{Comparer, Environment, Policies};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -7,7 +7,7 @@
 
 use super::revoke;
 use crate::login::{IssuerSetting, stored_issuers};
-use access::{ADMINISTRATOR, Access, Actor, Change};
+use access_state::{ADMINISTRATOR, Access, Actor, Change};
 use ledger::ActorId;
 use std::collections::BTreeSet;
 
@@ -52,7 +52,7 @@ pub(crate) fn revocations(
     let removed = user
         .credentials
         .keys()
-        .filter(|kind| access::link_issuer_url(kind).is_none_or(|url| Some(url) != promoting_issuer));
+        .filter(|kind| access_state::link_issuer_url(kind).is_none_or(|url| Some(url) != promoting_issuer));
     let removed = removed.map(|kind| Change::SetCredential {
         name: user.name.clone(),
         revision: None,

@@ -7,8 +7,8 @@ use super::{Bootstrap, IssuedKey};
 use crate::authenticator::is_one_of;
 use crate::authorizer::SECOND_NS;
 use crate::login::{INVITATION_NOTE, own_access_only};
-use crate::{AuthError, Gateway, Request};
-use access::{Change, Key, first_administrator_changes};
+use crate::{AuthError, Request, Users};
+use access_state::{Change, Key, first_administrator_changes};
 use node::{Preconditions, SystemClock};
 use storage::KeyRing;
 
@@ -26,7 +26,7 @@ pub fn setup_token(keys: &KeyRing, issued_s: u64) -> String {
     format!("{issued_s}.{}", proofs(keys, issued_s)[0])
 }
 
-impl Gateway {
+impl Users {
     pub(super) fn is_setup_link(&self, params: &Bootstrap) -> bool {
         is_one_of(&proofs(self.node.keys(), params.time_s), params.proof.as_bytes())
     }

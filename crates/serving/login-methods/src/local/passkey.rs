@@ -65,12 +65,6 @@ impl Passkey {
         &self.id
     }
 
-    /// Whether the passkey may exist on several of the user's devices.
-    #[must_use]
-    pub fn is_synced(&self) -> bool {
-        self.is_synced
-    }
-
     /// Whether the passkey can log its user in without a password.
     #[must_use]
     pub fn allows_passwordless_login(&self) -> bool {

@@ -1,17 +1,16 @@
 //! Tests bearer tokens and single sign-on against a real identity provider.
 
-use harness::provider;
-use harness::user_agent as browser;
+use harness::{provider, user_agent as browser};
 
 use browser::Browser;
 use connect::{Outbound, Secret};
 use harness::certificates::{CertificateSpec, TestCa};
 use harness::external_server::StubServer;
-use identity::issuer::{
+use ledger::TimestampNs;
+use login_methods::issuer::{
     BearerVerifier, ClaimRules, Issuer, IssuerSettings, SignOn, SignOnError, SignOnSettings,
 };
-use identity::{IdentityError, Seed, TokenError};
-use ledger::TimestampNs;
+use login_methods::{IdentityError, Seed, TokenError};
 use provider::Provider;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -175,8 +174,8 @@ fn sign_on_accepts_only_the_callback_of_the_same_login() {
         SignOnError::Denied
     );
 
-    let pending =
-        identity::issuer::PendingSignOn::from_text(&anna_login.pending.to_text()).expect("the state parses");
+    let pending = login_methods::issuer::PendingSignOn::from_text(&anna_login.pending.to_text())
+        .expect("the state parses");
     let anna = console
         .finish(&pending, &query, now())
         .expect("anna is authenticated");

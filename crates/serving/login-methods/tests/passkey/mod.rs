@@ -3,9 +3,9 @@
 use harness::chromium as browser;
 
 use browser::Browser as AnyBrowser;
-use identity::Seed;
-use identity::local::{Passkey, PasskeyError, PasskeyUser, PendingPasskey, RelyingParty};
 use ledger::TimestampNs;
+use login_methods::Seed;
+use login_methods::local::{Passkey, PasskeyError, PasskeyUser, PendingPasskey, RelyingParty};
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;

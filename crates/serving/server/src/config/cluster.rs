@@ -3,7 +3,7 @@
 use anyhow::Result;
 use connect::Tls;
 use election::{ElectionOptions, Member, MemberName};
-use sentinel::SentinelOptions;
+use postgres_failover::SentinelOptions;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;

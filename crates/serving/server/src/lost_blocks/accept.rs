@@ -10,7 +10,7 @@ use backup::lost_history::{
     Governance, ListSource, Loss, Plan, VisibleBlocks, archived_continuation, read_timelines,
 };
 use backup::restore_target::{lock_directory, open_local, read_keys};
-use controls::recovery::GapCause;
+use controls_state::recovery::GapCause;
 use journal::{BlockReader, Journal};
 use journal_postgres::PostgresJournal;
 use ledger::{Height, TimestampNs};

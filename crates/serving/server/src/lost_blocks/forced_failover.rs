@@ -6,7 +6,7 @@ use backup::lost_history::{
     Governance, Loss, Tail, VisibleBlocks, archived_continuation, last_block_where, read_timelines,
 };
 use backup::settings::BackupSettings;
-use controls::recovery::GapCause;
+use controls_state::recovery::GapCause;
 use journal::{BlockReader, ShardId};
 use journal_postgres::{PostgresJournal, PostgresReader};
 use ledger::Height;

@@ -15,7 +15,7 @@ use crate::config::ClusterConfig;
 use anyhow::{Result, bail};
 use backup::lost_history::{VisibleBlocks, last_block_where};
 use backup::settings::BackupSettings;
-use controls::recovery::RecoveryAction;
+use controls_state::recovery::RecoveryAction;
 use journal::{BlockReader, Command, Journal as _, WriterId};
 use journal_postgres::PostgresJournal;
 use known_heads::KnownHead;

@@ -2,10 +2,10 @@
 
 use super::{Etcds, FailureLog};
 use anyhow::Result;
-use controls::recovery::{ANNOUNCEMENTS_SINCE, Gap, GapCause, RecoveryAction};
+use controls_state::recovery::{ANNOUNCEMENTS_SINCE, Gap, GapCause, RecoveryAction};
 use node::{Node, Request, RequestBody};
 use regions::{Failover, FailoverKind};
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::collections::BTreeSet;
 
 pub(super) struct AnnouncementTask {
@@ -32,10 +32,10 @@ impl AnnouncementTask {
                 && self.node.rules_version() >= ANNOUNCEMENTS_SINCE
         };
         if let Some(gap) = gap.filter(is_due) {
-            let action = controls::Action::Recovery(RecoveryAction::AnnounceGap(Box::new(gap)));
+            let action = controls_state::Action::Recovery(RecoveryAction::AnnounceGap(Box::new(gap)));
             let reply = self.node.submit(Request {
                 actor: ledger::ActorId(0),
-                body: RequestBody::Controls(Box::new(controls::Command::new(0, action))),
+                body: RequestBody::Controls(Box::new(controls_state::Command::new(0, action))),
                 deadline: None,
             })?;
             reply.blocking_recv()??;

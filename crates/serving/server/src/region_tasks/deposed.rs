@@ -5,7 +5,7 @@ use crate::config::Config;
 use anyhow::{Context, Result, ensure};
 use member::EmptyingOrder;
 use regions::RejoinStage;
-use service::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
 use std::path::Path;
 use storage::{DirectoryLock, FileSystem, Storage as _};
 

@@ -16,7 +16,7 @@ use crate::config::{ClusterConfig, Config};
 use anyhow::Result;
 use member::{PatroniKeys, RecordStore, RegionOptions};
 use node::Node;
-use service::tasks::{NextRun, TaskRunner};
+use runtime::tasks::{NextRun, TaskRunner};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};

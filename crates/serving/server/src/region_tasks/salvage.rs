@@ -12,7 +12,7 @@ use journal_postgres::{ConnectOptions, PostgresReader};
 use ledger::Height;
 use node::{Node, SystemClock};
 use regions::{Failover, Rejoin, RejoinStage, Salvage};
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::{FileSystem, Storage as _};

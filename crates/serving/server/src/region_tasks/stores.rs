@@ -4,7 +4,7 @@ use super::Etcds;
 use anyhow::{Context, Result, ensure};
 use backup::settings::BackupSettings;
 use node::Node;
-use service::tasks::{BackgroundTask, NextRun, Shutdown};
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(60);

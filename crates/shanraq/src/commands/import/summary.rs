@@ -5,8 +5,8 @@ use anyhow::{Error, Result};
 use payments::{
     ImportReport, InitialLabel, Issue, OpeningReport, Outcome, PaymentReport, PaymentsError, SuspicionKind,
 };
+use runtime::causes::format_chain;
 use serde_json::{Value, json};
-use service::causes::format_chain;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

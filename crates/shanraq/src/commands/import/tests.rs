@@ -6,7 +6,7 @@ use ledger::{
     DescribeLedgerResult, LedgerDescription, TransferId, TransferReply,
 };
 use payments::{HistoryQuery, IdState, NewAccount, NewTransfer, PortError, StoredTransfer, demo};
-use service::tls_config::TlsArgs;
+use runtime::tls_config::TlsArgs;
 
 /// A ledger that accepts everything, and fails after this many `create_transfers` calls.
 struct AcceptingLedger(usize);

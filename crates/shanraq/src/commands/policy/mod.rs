@@ -1,17 +1,17 @@
 //! `shanraq policy`: shows, tests, explains and applies policies. Every decision comes from
-//! [`auth::evaluator`], as on the node.
+//! [`gateway::evaluator`], as on the node.
 
 mod request;
 
 use crate::commands::user::print_done;
 use crate::output;
-use access::{Actor, ActorKind};
+use access_state::{Actor, ActorKind};
 use anyhow::{Context, Result, bail};
-use auth::{Explanation, TrialRequest};
 use clap::{Args, Subcommand};
+use cli_client::admin_client::{AdminClient, print_warnings};
+use cli_client::grpc::RemoteArgs;
+use gateway::{Explanation, TrialRequest};
 use policy::{Comparer, Party, Policies, PolicyError, Verdict};
-use remote::admin_client::{AdminClient, print_warnings};
-use remote::grpc::RemoteArgs;
 use request::RequestSpec;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -171,7 +171,7 @@ impl UserSpec {
     }
 }
 
-fn find_operation(name: &str) -> Result<&'static auth::Action> {
+fn find_operation(name: &str) -> Result<&'static gateway::Action> {
     let found = admin_api::actions()
         .into_iter()
         .find(|action| action.name == name);
@@ -184,10 +184,10 @@ pub fn permissions_of_role(role: &str) -> Result<Vec<&'static str>> {
     let policies = Policies::load("", &admin_api::policy_actions())?;
     let user = UserSpec::deserialize(json!({ "roles": [role] }))?.into_actor(1);
     let environment = TrialRequest::default().environment();
-    let (allowed, denied): (Vec<&auth::Action>, Vec<&auth::Action>) =
+    let (allowed, denied): (Vec<&gateway::Action>, Vec<&gateway::Action>) =
         admin_api::actions().into_iter().partition(|action| {
-            action.permission != auth::Permission::Nothing
-                && auth::evaluator(&policies, &user, action, environment).verdict() == Verdict::Always
+            action.permission != gateway::Permission::Nothing
+                && gateway::evaluator(&policies, &user, action, environment).verdict() == Verdict::Always
         });
     Ok(allowed
         .iter()
@@ -282,7 +282,8 @@ fn run_test_cases(file: &Path, cases_file: Option<&Path>, json: bool) -> Result<
         let action = find_operation(&case.operation).with_context(|| format!("case {index}"))?;
         let trial = case.of.to_trial().with_context(|| format!("case {index}"))?;
         let user = case.user.clone().into_actor(index);
-        let decision = auth::evaluator(&policies, &user, action, trial.environment()).explain(&trial.event());
+        let decision =
+            gateway::evaluator(&policies, &user, action, trial.environment()).explain(&trial.event());
         if decision.is_allowed != case.allowed {
             let because = decision.determining_policies.join(", ");
             failures.push(json!({ "case": index, "operation": case.operation, "allowed": decision.is_allowed, "because": because }));
@@ -312,7 +313,7 @@ fn diff(client: &AdminClient, file: &Path, json: bool) -> Result<bool> {
     for user in enabled_users(client)? {
         for action in admin_api::actions() {
             let [old_evaluator, new_evaluator] = [&old_policies, &new_policies]
-                .map(|policies| auth::evaluator(policies, &user, action, environment));
+                .map(|policies| gateway::evaluator(policies, &user, action, environment));
             let difference = comparer.compare(old_evaluator.grant(), new_evaluator.grant());
             for (allowed, example) in [(false, difference.lost), (true, difference.gained)] {
                 rows.extend(example.map(|example| {

@@ -1,8 +1,8 @@
 //! The request that `policy explain` or a `policy test` case evaluates.
 
 use anyhow::{Context, Result};
-use auth::{TrialAccount, TrialRequest};
 use clap::{Args, ValueEnum};
+use gateway::{TrialAccount, TrialRequest};
 use policy::Flags;
 use serde::{Deserialize, Deserializer};
 use std::net::IpAddr;

@@ -5,7 +5,7 @@ use anyhow::{Context, Result};
 use api_types::compliance::reconciliation::{
     BalanceProof, ReconciliationBalances, ReconciliationMatches, Summary,
 };
-use remote::admin_client::AdminClient;
+use cli_client::admin_client::AdminClient;
 
 pub(super) fn is_proven(balance: Option<&BalanceProof>) -> bool {
     balance.is_none_or(|it| it.unexplained_difference == 0)

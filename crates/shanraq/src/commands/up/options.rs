@@ -3,12 +3,12 @@
 use super::UpArgs;
 use anyhow::{Context, Result, ensure};
 use backup::data_directory::{absolute_path, has_entries};
+use cli_client::admin_client::AdminClient;
 use connect::Tls;
-use remote::admin_client::AdminClient;
+use runtime::log_config::LogConfig;
 use serde_json::json;
 use server::config::Config;
 use server::parquet::ParquetConfig;
-use service::log_config::LogConfig;
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -93,7 +93,7 @@ pub(super) fn parse_currency(code: &str) -> Result<payments::IsoCurrency, String
 
 /// Describes one ledger for each currency, under its ISO 4217 number.
 pub(super) fn describe_ledgers(address: SocketAddr, currencies: &[payments::IsoCurrency]) -> Result<()> {
-    let client = AdminClient::for_address(remote::grpc::parse_address(&address.to_string())?, Tls::Off);
+    let client = AdminClient::for_address(cli_client::grpc::parse_address(&address.to_string())?, Tls::Off);
     for currency in currencies {
         let description = json!({ "name": "", "currency": currency.code, "scale": currency.minor_units });
         let response = client.put(&format!("/v1/ledgers/{}", currency.number), &description)?;

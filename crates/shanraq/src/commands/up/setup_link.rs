@@ -34,14 +34,14 @@ impl SetupLink {
             None if is_localhost => format!("http://localhost:{}", address.port()),
             None => format!("http://{address}"),
         };
-        let token = auth::setup_token(node.keys(), UNIX_EPOCH.elapsed()?.as_secs());
+        let token = gateway::setup_token(node.keys(), UNIX_EPOCH.elapsed()?.as_secs());
         let url = format!("{origin}/login#setup={token}");
-        remote::key_file::write_private(&file, &url)?;
+        cli_client::key_file::write_private(&file, &url)?;
         Ok(Some(Self { url, file }))
     }
 
     pub(super) fn print(&self) {
-        let minutes = auth::SETUP_LINK_LIFETIME_S / 60;
+        let minutes = gateway::SETUP_LINK_LIFETIME_S / 60;
         println!(
             "\nThis ledger needs no login yet. To secure it, open its one-time link within {minutes} minutes:"
         );

@@ -93,13 +93,9 @@ fn a_restarted_shard_fences_an_import_on_every_shard_of_its_batch() {
     let write = |holder: u128, number: u128| {
         let transfers = [1, 2].map(|shard: usize| {
             wire::convert::event_to_wire(&ledger::Transfer {
-                id: ledger::TransferId(ids.0[shard] + number),
                 debit_account_id: ledger::AccountId(ids.0[shard] + 1),
                 credit_account_id: ledger::AccountId(1),
-                amount: ledger::Amount(1),
-                ledger: ledger::LedgerId(1),
-                code: ledger::Code(1),
-                ..Default::default()
+                ..fixtures::transfer(ids.0[shard] + number, 1)
             })
         });
         wait_for("both shards answer", || {

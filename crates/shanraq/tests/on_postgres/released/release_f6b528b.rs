@@ -65,8 +65,8 @@ fn a_standalone_node_activates_the_rules_that_lift_a_cap() {
     let ledger = Recording::of(RELEASE);
     with_shard(&ledger.path("data"), 0, |node| {
         let open_case = |number: u32| {
-            let action = controls::Action::OpenCase {
-                kind: controls::CaseKind::BulkRead,
+            let action = controls_state::Action::OpenCase {
+                kind: controls_state::CaseKind::BulkRead,
                 subject: number.to_string(),
                 user: None,
                 detail: String::new(),

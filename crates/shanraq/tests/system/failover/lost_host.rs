@@ -4,7 +4,7 @@
 
 use crate::system::failover::support::{TIMEOUT, TestCluster};
 use local_cluster::ControlAction;
-use sentinel::{Sentinel, SentinelOptions};
+use postgres_failover::{Sentinel, SentinelOptions};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use topology::HostName;

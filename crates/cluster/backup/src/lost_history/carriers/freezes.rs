@@ -1,9 +1,9 @@
 //! Carries over the freezes of accounts and customers, and the setting that makes owners customers.
 
 use super::{Comparison, Outcome};
-use controls::compliance::ComplianceSetting;
-use controls::recovery::Restriction;
-use controls::{Controls, Setting};
+use controls_state::compliance::ComplianceSetting;
+use controls_state::recovery::Restriction;
+use controls_state::{Controls, Setting};
 
 impl Comparison<'_> {
     pub(super) fn freezes(&self, out: &mut Outcome) {

@@ -1,9 +1,9 @@
 //! Carries overdraft limits: a lowered limit stays, and a raised one is undone without stopping the replay of its debits.
 
 use super::{Comparison, Outcome};
-use controls::Controls;
-use controls::compliance::Overdraft;
-use controls::recovery::Restriction;
+use controls_state::Controls;
+use controls_state::compliance::Overdraft;
+use controls_state::recovery::Restriction;
 
 impl Comparison<'_> {
     pub(super) fn overdrafts(&self, out: &mut Outcome) {

@@ -1,9 +1,9 @@
 //! Carries closed periods over, each with its chart, settings, rates and stored figures.
 
 use super::{Carried, Comparison, Outcome, recovery_command};
-use controls::Controls;
-use controls::compliance::ExchangeRate;
-use controls::recovery::{RecoveryAction, Restriction};
+use controls_state::Controls;
+use controls_state::compliance::ExchangeRate;
+use controls_state::recovery::{RecoveryAction, Restriction};
 use journal::Command;
 
 impl Comparison<'_> {
@@ -35,7 +35,7 @@ impl Comparison<'_> {
                         period.name.clone()
                     }
                 ),
-                command: Command::Controls(controls::Command {
+                command: Command::Controls(controls_state::Command {
                     attachment: figures.map_or(&[][..], String::as_bytes).into(),
                     ..recovery_command(RecoveryAction::Carry(Box::new(restriction)))
                 }),

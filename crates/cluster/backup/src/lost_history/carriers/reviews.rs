@@ -1,7 +1,7 @@
 //! Carries over the payments in review, and the outcomes of those that ended in lost history.
 
 use super::{Comparison, Outcome};
-use controls::recovery::Restriction;
+use controls_state::recovery::Restriction;
 use ledger::ActorId;
 
 impl Comparison<'_> {

@@ -1,8 +1,8 @@
 //! Each rule is given an attack, and look-alikes that it must ignore.
 
 use super::*;
-use access::Change;
-use controls::AuditBatch;
+use access_state::Change;
+use controls_state::AuditBatch;
 
 const TELLER: u64 = 1;
 const SERVICE: u64 = 2;
@@ -23,7 +23,7 @@ fn users() -> Access {
         user("officer", ActorKind::Person, SECURITY_OFFICER),
     ];
     let mut access = Access::default();
-    access.apply(TimestampNs(1), &access::Command { actor: 0, changes });
+    access.apply(TimestampNs(1), &access_state::Command { actor: 0, changes });
     access
 }
 
@@ -67,7 +67,11 @@ fn cases(records: impl IntoIterator<Item = Record<'static>>) -> Vec<CaseKind> {
                 network_of(record.address.unwrap(), USER_NETWORK_BITS).to_string(),
             )],
         };
-        controls.apply(&access, now, &controls::Command::new(0, Action::Audit(batch)));
+        controls.apply(
+            &access,
+            now,
+            &controls_state::Command::new(0, Action::Audit(batch)),
+        );
         for finding in detector.inspect(&access, &controls, now, &record) {
             let Action::OpenCase { kind, .. } = finding else {
                 unreachable!()
@@ -236,7 +240,7 @@ fn failed_logins_suspend_only_an_unknown_network_and_only_if_enabled() {
         crate::detection::suspension::for_finding(&access, controls, &case, &record).is_some()
     };
     assert!(!suspends(&controls, CaseKind::PasswordGuessing, 2));
-    let settings = controls::AuditSettings {
+    let settings = controls_state::AuditSettings {
         suspend_credential_s: 60,
         suspend_network_s: 60,
         ..Default::default()
@@ -248,12 +252,12 @@ fn failed_logins_suspend_only_an_unknown_network_and_only_if_enabled() {
         oldest_at: 1,
         users: vec![(TELLER, "127.0.1.0/24".to_owned())],
     };
-    let setting = controls::Setting::Audit {
+    let setting = controls_state::Setting::Audit {
         settings,
         restarts_log: false,
     };
     for action in [Action::Set(setting), Action::Audit(batch)] {
-        controls.apply(&access, TimestampNs(2), &controls::Command::new(0, action));
+        controls.apply(&access, TimestampNs(2), &controls_state::Command::new(0, action));
     }
     assert!(suspends(&controls, CaseKind::PasswordGuessing, 2));
     assert!(!suspends(&controls, CaseKind::PasswordGuessing, 1));

@@ -6,7 +6,7 @@ use crate::apply::ProgressCallback;
 use crate::health_check::HealthChecker;
 use crate::helm::objects;
 use crate::helm::pod_edits::JoiningMember;
-use crate::pods::poll_until;
+use crate::pods::replacement::{Pods as _, poll_until};
 use crate::rejoin::replace_etcd_member;
 use topology::{Host, Role};
 
@@ -53,7 +53,10 @@ impl Job<'_> {
 
     fn require_etcd(&self, host: &Host) -> Result<(), ClusterError> {
         let (checker, tls) = HealthChecker::open(&self.topology, &self.secrets_dir)?;
-        match checker.responds_ok(host, self.topology.ports.etcd_client, "/health", &tls) {
+        match checker
+            .endpoint(host, self.topology.ports.etcd_client, &tls)
+            .has_quorum()
+        {
             true => Ok(()),
             false => Err(ClusterError::Refused(format!(
                 "{}/etcd is not serving",

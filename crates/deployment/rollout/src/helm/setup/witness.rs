@@ -1,13 +1,13 @@
 //! The setup job of a witness. Every run takes the certificate from `secrets.initial`, because it cannot issue one.
 
-use super::{Job, REPLACEMENTS_PER_POD_MAX};
+use super::Job;
 use crate::ClusterError;
 use crate::apply::ProgressCallback;
 use crate::helm::api::SECRETS;
 use crate::helm::keys::Entries;
 use crate::helm::record::Record;
 use crate::helm::{objects, pod_edits, sites};
-use crate::pods::sets::StatefulSets;
+use crate::pods::replacement::Pods as _;
 use std::time::{Duration, SystemTime};
 use topology::{OPERATOR_CERT_DIR, Secrets, chart};
 
@@ -53,17 +53,13 @@ impl Job<'_> {
     }
 
     fn replace_witness(&self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
-        for _ in 0..=REPLACEMENTS_PER_POD_MAX {
-            let sets = self.wait_for_pods(StatefulSets::problems)?;
-            let Some(pod) = sets.next_to_replace(&[]) else {
-                return Ok(());
-            };
-            self.await_turn_of(&pod.name)?;
-            progress(&format!("replacing {}", pod.name));
-            self.api.evict(&pod.name, &pod.uid)?;
-        }
-        Err(ClusterError::Refused(
-            "the witness keeps starting with outdated files".to_owned(),
-        ))
+        self.replace_in_turn(
+            || Ok(None),
+            |pod, _| {
+                self.await_turn_of(&pod.name)?;
+                progress(&format!("replacing {}", pod.name));
+                self.remove(pod)
+            },
+        )
     }
 }

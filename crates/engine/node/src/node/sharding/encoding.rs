@@ -7,8 +7,8 @@ use crate::{
     Proposer, ReadError, Reply, Request, RequestBody, ScheduledPage, ScheduledTransferView, Screened, Share,
     StepsApplied, SubmitError, TransferRecord, TransferView, TrialBalanceLine, Withheld,
 };
-use controls::compliance::{ComplianceAction, Counter};
-use controls::{Action, Reason, Refusal, WaitKind};
+use controls_state::compliance::{ComplianceAction, Counter};
+use controls_state::{Action, Reason, Refusal, WaitKind};
 use history::{Filter, Order};
 use ledger::{Account, ActorId, EncryptedMetadata, Events, Transfer, TransferId};
 use records::RefundRefusal;
@@ -202,9 +202,9 @@ codec_via! {
     Screened, (u64, EncryptedMetadata),
     |it| {
         let action = Action::Compliance(ComplianceAction::Record(it.findings.clone()));
-        (it.revision, controls::Command::new(0, action).encode().into())
+        (it.revision, controls_state::Command::new(0, action).encode().into())
     },
-    |(revision, json)| controls::Command::decode(&json, &[]).map(|it| Self { revision, findings: it.findings().to_vec() })
+    |(revision, json)| controls_state::Command::decode(&json, &[]).map(|it| Self { revision, findings: it.findings().to_vec() })
 }
 
 /// The kinds of proposer by their tag. The tags 0 and 1 are those of an `Option`.
@@ -280,12 +280,12 @@ enum_codec! {
 }
 
 #[derive(Clone)]
-pub(super) struct ControlsCommand(pub Box<controls::Command>);
+pub(super) struct ControlsCommand(pub Box<controls_state::Command>);
 
 codec_via! {
     ControlsCommand, (EncryptedMetadata, EncryptedMetadata),
     |it| (it.0.encode().into(), it.0.attachment.clone()),
-    |(json, attachment)| controls::Command::decode(&json, &attachment).map(|it| Self(it.into()))
+    |(json, attachment)| controls_state::Command::decode(&json, &attachment).map(|it| Self(it.into()))
 }
 
 #[derive(Clone)]
@@ -373,7 +373,7 @@ const SUBMIT_ERRORS: &[SubmitError] = &[
     SubmitError::ControlsRefused(Refusal::NotAllowed),
     SubmitError::AwaitsReplay,
     SubmitError::ControlsRefused(Refusal::Privacy(
-        controls::privacy::PrivacyRefusal::AccountIsErased,
+        controls_state::privacy::PrivacyRefusal::AccountIsErased,
     )),
     SubmitError::MemoryFull,
 ];

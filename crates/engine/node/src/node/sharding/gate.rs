@@ -7,7 +7,7 @@ use super::Node;
 use crate::Clock as _;
 use crate::shared::SharedState;
 use boxed_async::boxed;
-use controls::recovery::GapCause;
+use controls_state::recovery::GapCause;
 use ledger::TimestampNs;
 use shards::ShardId;
 use std::sync::Arc;

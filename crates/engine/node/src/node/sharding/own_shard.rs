@@ -12,7 +12,7 @@ use crate::{
     ScheduledPage, ScheduledQuery, ScheduledTransferView, TextCensus, TransferRecord, TransferView,
     TrialBalanceLine, trial_balance,
 };
-use controls::compliance::LimitSubject;
+use controls_state::compliance::LimitSubject;
 use history::Filter;
 use ledger::{
     Account, AccountId, AccountNumber, ActorId, Balances, Control, EVENTS_PER_REQUEST_MAX, EncryptedMetadata,

@@ -5,7 +5,7 @@
 use super::AllShards;
 use super::own_shard::OwnShard;
 use crate::{Clock as _, NotAcrossShards, ReadError};
-use controls::compliance::Compliance;
+use controls_state::compliance::Compliance;
 use ledger::{
     Account, AccountFlags, AccountId, ActorId, Amount, ArchiveFault, Balances, Candidate, CommandBody,
     Control, Events, Guard, Ledger, NoArchive, Outcome, OverdraftsOnly, TimestampNs, Transfer,
@@ -202,12 +202,9 @@ mod tests {
                 credits_posted,
             };
             let account = Account {
-                id: AccountId(1),
-                ledger: ledger::LedgerId(1),
-                code: ledger::Code(1),
                 flags,
                 balances,
-                ..Account::default()
+                ..fixtures::account(1)
             };
             let scratch = scratch_ledger(Prefix::new(1 << 39).unwrap(), &[account]).unwrap();
             let (_, copy) = scratch.account(account.id).unwrap();

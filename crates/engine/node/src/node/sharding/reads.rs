@@ -13,7 +13,7 @@ use crate::{
     AccountEntryFilter, AccountView, BalanceAt, NotAcrossShards, Page, ReadError, ScheduledPage,
     ScheduledQuery, ScheduledTransferView, TransferRecord, TransferView, TrialBalance, trial_balance,
 };
-use controls::compliance::{Counter, LimitSubject};
+use controls_state::compliance::{Counter, LimitSubject};
 use futures::future::try_join_all;
 use history::{AccountSide, Filter, Order};
 use ledger::{

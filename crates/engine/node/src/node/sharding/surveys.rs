@@ -6,7 +6,7 @@ use super::reads::TIME_CURSOR;
 use crate::metadata::account_header;
 use crate::{Page, ReadError, TextInventory};
 use boxed_async::boxed;
-use controls::privacy::PROTECTION_SINCE;
+use controls_state::privacy::PROTECTION_SINCE;
 use history::Filter;
 use ledger::{Account, AccountId, LedgerId, Row, RowNumber, TimestampNs, Transfer};
 use shards::codec::struct_codec;

@@ -13,9 +13,9 @@ use crate::{
     Clock as _, LockRequest, NotAcrossShards, Preconditions, Reply, Request, RequestBody, Share, SubmitError,
     TransferRecord,
 };
-use access::Change;
-use controls::compliance::{ComplianceAction, Target};
-use controls::{Action, GuardedCommand};
+use access_state::Change;
+use controls_state::compliance::{ComplianceAction, Target};
+use controls_state::{Action, GuardedCommand};
 use futures::future::join_all;
 use ledger::{AccountId, ActorId, EVENTS_PER_REQUEST_MAX, EventMetadata, Events};
 use shards::{Refusal, RequestId, ShardId};
@@ -56,7 +56,7 @@ fn only_grants_credentials(changes: &[Change]) -> bool {
         .any(|it| matches!(it, Change::AddKey { key, .. } if key.session.is_some()));
     changes.iter().all(|change| match change {
         Change::AddKey { .. } => true,
-        Change::SetCredential { kind, .. } => is_login || !access::is_link_kind(kind),
+        Change::SetCredential { kind, .. } => is_login || !access_state::is_link_kind(kind),
         Change::EndKey { .. } => false,
         _ => is_login,
     })
@@ -228,10 +228,10 @@ impl AllShards {
             return Ok(None);
         }
         // This settles nothing, and only carries the intent into a block.
-        let carrier = Action::AuditIntents(controls::IntentAction::Settle(0));
+        let carrier = Action::AuditIntents(controls_state::IntentAction::Settle(0));
         let request = Request {
             actor: ActorId(0),
-            body: RequestBody::Controls(controls::Command::new(0, carrier).into()),
+            body: RequestBody::Controls(controls_state::Command::new(0, carrier).into()),
             deadline: Some(origin.deadline),
         };
         let preconditions = Preconditions {

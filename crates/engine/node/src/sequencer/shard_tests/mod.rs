@@ -3,10 +3,10 @@
 mod world;
 
 use crate::{Reply, RequestBody, SubmitError};
-use controls::compliance::ComplianceAction;
+use controls_state::compliance::ComplianceAction;
 use ledger::{
-    Account, AccountFlags, AccountId, Amount, Balances, Code, CreateTransferResult as Result, Events,
-    LedgerId, NoArchive, TimestampNs, Transfer, TransferFlags as Flags, TransferId, Used,
+    Account, AccountFlags, AccountId, Amount, Balances, CreateTransferResult as Result, NoArchive,
+    TimestampNs, Transfer, TransferFlags as Flags, TransferId, Used,
 };
 use world::{SECOND_NS, World, id_on};
 
@@ -27,22 +27,15 @@ fn seeds() -> impl Iterator<Item = u64> {
 }
 
 fn request(events: &[Transfer]) -> RequestBody {
-    RequestBody::CreateTransfers(Events {
-        events: events.to_vec(),
-        metadata: Vec::new(),
-    })
+    RequestBody::CreateTransfers(fixtures::events(events.to_vec()))
 }
 
 /// A transfer with its id beside the payer.
 fn pay(number: u128, debit: (usize, u128), credit: (usize, u128), amount: u128) -> Transfer {
     Transfer {
-        id: TransferId(id_on(debit.0, number)),
         debit_account_id: AccountId(id_on(debit.0, debit.1)),
         credit_account_id: AccountId(id_on(credit.0, credit.1)),
-        amount: Amount(amount),
-        ledger: LedgerId(1),
-        code: Code(1),
-        ..Transfer::default()
+        ..fixtures::transfer(id_on(debit.0, number), amount)
     }
 }
 
@@ -54,12 +47,15 @@ fn close(number: u128, shard: usize, account: u128) -> Transfer {
 }
 
 fn freeze(world: &mut World, account: u128) {
-    let action = controls::Action::Compliance(ComplianceAction::Freeze {
+    let action = controls_state::Action::Compliance(ComplianceAction::Freeze {
         account,
         reason: "order".to_owned(),
     });
     world
-        .call(0, RequestBody::Controls(controls::Command::new(0, action).into()))
+        .call(
+            0,
+            RequestBody::Controls(controls_state::Command::new(0, action).into()),
+        )
         .unwrap();
 }
 
@@ -67,20 +63,14 @@ fn bank(shards: usize, seed: u64) -> World {
     let mut world = World::new(shards, seed);
     for shard in 0..SHARDS {
         let account = |number| Account {
-            id: AccountId(id_on(shard, number)),
-            ledger: LedgerId(1),
-            code: Code(1),
             flags: match number {
                 CUSTOMER | SAVER => AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS,
                 LOAN => AccountFlags::CREDITS_MUST_NOT_EXCEED_DEBITS,
                 _ => AccountFlags::empty(),
             },
-            ..Account::default()
+            ..fixtures::account(id_on(shard, number))
         };
-        let accounts = Events {
-            events: (BANK..MISSING).map(account).collect(),
-            metadata: Vec::new(),
-        };
+        let accounts = fixtures::events((BANK..MISSING).map(account).collect());
         world.call(shard, RequestBody::CreateAccounts(accounts)).unwrap();
         world.call(shard, request(&[close(10, shard, CLOSED)])).unwrap();
         freeze(&mut world, id_on(shard, FROZEN));

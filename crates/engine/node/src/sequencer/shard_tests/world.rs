@@ -5,6 +5,7 @@ use crate::recovery::{OpenJournal, apply_block};
 use crate::reply::{PendingReply, ReplySender};
 use crate::sequencer::Sequencer;
 use crate::{NodeOptions, Reply, Request, RequestBody, Share, SubmitError};
+use faulty_storage::FaultyStorage;
 use journal::{Journal, Term};
 use ledger::{ActorId, Height, NoArchive, TimestampNs};
 use shards::{Command, Prefix, ShardId};
@@ -12,7 +13,6 @@ use state::State;
 use std::sync::Arc;
 use std::time::Instant;
 use storage::Storage;
-use storage::faulty::FaultyStorage;
 
 pub const SECOND_NS: u64 = 1_000_000_000;
 

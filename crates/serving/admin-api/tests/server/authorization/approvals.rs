@@ -371,7 +371,7 @@ async fn setup_and_recovery_open_cases_and_a_recovered_approver_waits_for_the_ot
     let time = node::SystemClock::wall_clock_now();
     let proofs = storage::recovery_proofs(
         bank.server.node.keys(),
-        &auth::recovery_message("chief", time, false),
+        &gateway::recovery_message("chief", time, false),
     );
     let recovery = json!({ "name": "chief", "time": time.to_string(), "proof": proofs[0] });
     let recovered = bank

@@ -336,7 +336,7 @@ async fn a_search_by_account_finds_batches_reads_and_events_and_a_revoked_key_ke
         bank.get(&bank.root_key, path).await.ok();
     }
     let id = key[4..16].to_owned();
-    bank.apply_access_changes(vec![access::Change::EndKey {
+    bank.apply_access_changes(vec![access_state::Change::EndKey {
         id: id.clone(),
         at: 0,
     }])

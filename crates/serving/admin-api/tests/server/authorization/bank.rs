@@ -104,7 +104,7 @@ impl Bank {
     }
 
     /// Writes access changes directly to the node, as an earlier release could have.
-    pub async fn apply_access_changes(&self, changes: Vec<access::Change>) {
+    pub async fn apply_access_changes(&self, changes: Vec<access_state::Change>) {
         let actor = ledger::ActorId(self.server.node.access().requires_authentication().into());
         let request = node::Request {
             actor,
@@ -113,7 +113,7 @@ impl Bank {
         };
         let reply = self.server.node.submit_and_wait(request).await.unwrap();
         assert!(
-            matches!(reply, node::Reply::Access(access::ChangeResult::Done)),
+            matches!(reply, node::Reply::Access(access_state::ChangeResult::Done)),
             "{reply:?}"
         );
     }

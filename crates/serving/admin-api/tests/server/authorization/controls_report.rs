@@ -293,8 +293,8 @@ async fn a_failing_witness_a_suspected_intrusion_and_turning_the_trail_off_fail(
     sign_checkpoint().await;
     assert_status(&bank.report().await, "witnesses", "fail");
 
-    let detection = controls::Action::OpenCase {
-        kind: controls::CaseKind::BulkRead,
+    let detection = controls_state::Action::OpenCase {
+        kind: controls_state::CaseKind::BulkRead,
         subject: "root".to_owned(),
         user: None,
         detail: "root read many accounts.".to_owned(),
@@ -302,7 +302,7 @@ async fn a_failing_witness_a_suspected_intrusion_and_turning_the_trail_off_fail(
     };
     let request = node::Request {
         actor: ledger::ActorId(0),
-        body: node::RequestBody::Controls(Box::new(controls::Command::new(0, detection))),
+        body: node::RequestBody::Controls(Box::new(controls_state::Command::new(0, detection))),
         deadline: None,
     };
     bank.server.node.submit_and_wait(request).await.unwrap();

@@ -38,7 +38,7 @@ fn protected_state(bank: &Bank) -> Value {
             .is_some_and(|it| it.status.name() == "approved")
     });
     json!({
-        "users": users, "policies": **access.policies(), "issuers": auth::login::stored_issuers(&access).count(),
+        "users": users, "policies": **access.policies(), "issuers": gateway::login::stored_issuers(&access).count(),
         "rules": controls.approval(), "audit": controls.audit_settings(), "approved": approved.count(),
     })
 }

@@ -258,7 +258,7 @@ async fn a_stored_policy_that_would_be_refused_today_applies_with_a_warning() {
             .problem(400)["pointer"],
         "/policies"
     );
-    bank.apply_access_changes(vec![access::Change::SetPolicies {
+    bank.apply_access_changes(vec![access_state::Change::SetPolicies {
         instead_of: None,
         text: policies,
     }])

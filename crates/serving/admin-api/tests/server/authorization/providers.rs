@@ -6,7 +6,7 @@
 use super::bank::{Bank, wire_transfer};
 use crate::login::{create_invited_user, json_str};
 use crate::support::HttpResponse;
-use access::{Change, Key, KeyVerifier, Session};
+use access_state::{Change, Key, KeyVerifier, Session};
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use data_encoding::BASE64URL_NOPAD;
@@ -44,7 +44,7 @@ impl StubProvider {
         let served_response = response.clone();
         let router = axum::Router::new()
             .fallback(move |_: String| std::future::ready(served_response.lock().unwrap().to_string()));
-        tokio::spawn(api::serve_router(listener, router, None));
+        tokio::spawn(http_server::serve_router(listener, router, None));
         Self { url, key, response }
     }
 
@@ -208,7 +208,7 @@ async fn a_user_who_signed_on_before_links_existed_keeps_their_login() {
     };
     let administrator = |name: &str| Change::AddActor {
         name: name.to_owned(),
-        kind: access::ActorKind::Person,
+        kind: access_state::ActorKind::Person,
         roles: ["administrator".to_owned()].into(),
         attributes: Default::default(),
     };

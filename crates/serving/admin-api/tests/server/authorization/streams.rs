@@ -174,7 +174,7 @@ async fn the_probes_stream_keeps_working_when_authentication_is_enabled() {
         server: Server::start().await,
         root_key: String::new(),
     };
-    let [debit, credit] = auth::probe_accounts(0);
+    let [debit, credit] = access_state::probe_accounts(0);
     let accounts = [debit, credit].map(|id| json!({ "id": id.0.to_string(), "ledger": u32::MAX, "code": 1 }));
     bank.server
         .post("/v1/accounts", &json!({ "accounts": accounts }).to_string())
@@ -182,11 +182,11 @@ async fn the_probes_stream_keeps_working_when_authentication_is_enabled() {
         .ok();
     let probe_transfer = |number: u128| {
         wire::convert::event_to_wire(&ledger::Transfer {
-            id: auth::probe_transfer_id(number << 32),
+            id: access_state::probe_transfer_id(number << 32),
             debit_account_id: debit,
             credit_account_id: credit,
             amount: ledger::Amount(1),
-            ledger: auth::PROBE_LEDGER,
+            ledger: access_state::PROBE_LEDGER,
             code: ledger::Code(1),
             ..ledger::Transfer::default()
         })

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 pub fn setup_token(server: &Server, age_s: u64) -> String {
     let now_s = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
-    auth::setup_token(server.node.keys(), now_s - age_s)
+    gateway::setup_token(server.node.keys(), now_s - age_s)
 }
 
 async fn redeem(server: &Server, token: &str, name: &str) -> HttpResponse {
@@ -24,7 +24,7 @@ async fn redeem(server: &Server, token: &str, name: &str) -> HttpResponse {
 async fn a_setup_link_expires_works_once_and_leaves_only_a_session() {
     let server = Server::start().await;
     let other = Server::start().await;
-    let expired = setup_token(&server, auth::SETUP_LINK_LIFETIME_S + 1);
+    let expired = setup_token(&server, gateway::SETUP_LINK_LIFETIME_S + 1);
     let token = setup_token(&server, 600);
     let fresh = setup_token(&server, 0);
     let redated = format!(

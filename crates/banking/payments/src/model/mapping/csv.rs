@@ -1,0 +1,246 @@
+//! The `[csv]` section of the mapping file, which describes the format of customers' CSV files.
+//!
+//! This module validates the options and must not read CSV itself.
+
+use super::Mapping;
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The supported columns. Columns that start with `x_` are ignored; any other column is an error.
+pub const CSV_COLUMNS: &[&str] = &[
+    "payment_id",
+    "debtor_account",
+    "creditor_account",
+    "amount",
+    "currency",
+    "batch_id",
+    "end_to_end_id",
+    "uetr",
+    "execution_date",
+    "debtor_name",
+    "debtor_agent",
+    "creditor_name",
+    "creditor_agent",
+    "remittance",
+    "purpose",
+];
+
+/// CSV format options that cannot be detected from a file.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, try_from = "Given")]
+pub(crate) struct CsvOptions {
+    /// The encoding to use if it cannot be detected. `None` means UTF-8.
+    pub(crate) encoding: Option<String>,
+    /// Whether the decimal separator is a comma instead of a point.
+    pub(crate) decimal_comma: bool,
+    /// The thousands separator, for amounts that are otherwise ambiguous.
+    pub(crate) thousands_separator: Option<ThousandsSeparator>,
+    /// The field order of ambiguous dates.
+    pub(crate) date_order: Option<DateOrder>,
+    /// Maps the header names used in files to column names.
+    columns: BTreeMap<String, String>,
+    /// Columns that are not read.
+    ignored: BTreeSet<String>,
+    /// Whether no mapping can change these options.
+    pub(crate) is_built_in: bool,
+}
+
+/// A thousands separator. All kinds of spaces are equivalent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+pub(crate) enum ThousandsSeparator {
+    #[serde(rename = ".")]
+    Point,
+    #[serde(rename = ",")]
+    Comma,
+    #[serde(rename = " ")]
+    Blank,
+    #[serde(rename = "'")]
+    Apostrophe,
+}
+
+/// The order of day, month and year.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum DateOrder {
+    /// 22/11/2026
+    Dmy,
+    /// 11/22/2026
+    Mdy,
+    /// 2026/11/22
+    Ymd,
+}
+
+/// The `[csv]` section before validation.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct Given {
+    encoding: Option<String>,
+    decimal_comma: bool,
+    thousands_separator: Option<ThousandsSeparator>,
+    date_order: Option<DateOrder>,
+    columns: BTreeMap<String, HeaderNames>,
+    ignore_columns: Vec<String>,
+}
+
+/// One header name, or several if customers use different ones.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum HeaderNames {
+    One(String),
+    Several(Vec<String>),
+}
+
+impl TryFrom<Given> for CsvOptions {
+    type Error = String;
+
+    fn try_from(raw: Given) -> Result<Self, String> {
+        let decimal_separator = if raw.decimal_comma {
+            ThousandsSeparator::Comma
+        } else {
+            ThousandsSeparator::Point
+        };
+        if raw.thousands_separator == Some(decimal_separator) {
+            return Err(
+                "thousands_separator must differ from the decimal separator; see decimal_comma".to_owned(),
+            );
+        }
+        let mut columns = BTreeMap::new();
+        for (column, names) in raw.columns {
+            if !is_known_column(&column) {
+                let known = known_columns().collect::<Vec<_>>().join(", ");
+                return Err(format!(
+                    "columns.{column}: there is no such column; expected one of {known}"
+                ));
+            }
+            let names = match names {
+                HeaderNames::One(name) => vec![name],
+                HeaderNames::Several(names) => names,
+            };
+            for name in names {
+                let normalized = normalize_name(&name);
+                if normalized.is_empty() {
+                    return Err(format!("columns.{column}: the name is empty"));
+                }
+                if let Some(other) = columns.insert(normalized, column.clone())
+                    && other != column
+                {
+                    return Err(format!("columns.{column}: {name:?} is already mapped to {other}"));
+                }
+            }
+        }
+        Ok(Self {
+            is_built_in: false,
+            encoding: raw.encoding,
+            decimal_comma: raw.decimal_comma,
+            thousands_separator: raw.thousands_separator,
+            date_order: raw.date_order,
+            columns,
+            ignored: raw
+                .ignore_columns
+                .iter()
+                .map(|name| normalize_name(name))
+                .collect(),
+        })
+    }
+}
+
+/// The columns of payments and of opening balances.
+fn known_columns() -> impl Iterator<Item = &'static str> {
+    CSV_COLUMNS.iter().copied().chain(["account"])
+}
+
+fn is_known_column(column: &str) -> bool {
+    known_columns().any(|known| known == column)
+}
+
+/// Normalizes a column name for comparison, ignoring case, surrounding whitespace and word separators.
+fn normalize_name(name: &str) -> String {
+    let is_separator = |c: char| c.is_whitespace() || matches!(c, '-' | '_' | '\u{feff}' | '\u{200b}');
+    let words = name.split(is_separator).filter(|word| !word.is_empty());
+    words.collect::<Vec<_>>().join("_").to_lowercase()
+}
+
+impl CsvOptions {
+    /// Options that do not come from a mapping. Each synonym is a normalized header name and its column.
+    pub(crate) fn built_in(synonyms: &[(&str, &str)]) -> Self {
+        Self {
+            columns: synonyms
+                .iter()
+                .map(|&(name, column)| (name.to_owned(), column.to_owned()))
+                .collect(),
+            is_built_in: true,
+            ..Self::default()
+        }
+    }
+
+    /// Resolves a header name to a column, directly or through the mapping. An unknown name is returned in
+    /// normalized form.
+    pub(crate) fn resolve_column(&self, heading: &str) -> String {
+        let normalized = normalize_name(heading);
+        self.columns.get(&normalized).cloned().unwrap_or(normalized)
+    }
+
+    /// Whether the column with this header name is ignored.
+    pub(crate) fn is_ignored(&self, heading: &str) -> bool {
+        let has_ignore_prefix = heading
+            .get(..2)
+            .is_some_and(|begin| begin.eq_ignore_ascii_case("x_"));
+        has_ignore_prefix || self.ignored.contains(&normalize_name(heading))
+    }
+}
+
+impl Mapping {
+    /// The CSV format options.
+    pub(crate) fn csv_options(&self) -> &CsvOptions {
+        &self.file.csv
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse_options(text: &str) -> Result<CsvOptions, String> {
+        toml::from_str(text).map_err(|error: toml::de::Error| error.message().to_owned())
+    }
+
+    #[test]
+    fn header_names_ignore_case_and_whitespace() {
+        let options = parse_options("[columns]\namount = [\"Betrag\", \"Сумма платежа\"]\n")
+            .expect("the options parse");
+        for (heading, column) in [
+            ("Betrag ", "amount"),
+            ("СУММА\u{a0}платежа", "amount"),
+            ("Payment ID", "payment_id"),
+            ("\u{feff}payment-id", "payment_id"),
+            ("Notiz", "notiz"),
+        ] {
+            assert_eq!(options.resolve_column(heading), column, "{heading}");
+        }
+        assert!(options.is_ignored("X_note") && !options.is_ignored("X note"));
+    }
+
+    #[test]
+    fn contradictory_options_are_rejected() {
+        for (text, expected) in [
+            (
+                "thousands_separator = \".\"",
+                "must differ from the decimal separator",
+            ),
+            (
+                "decimal_comma = true\nthousands_separator = \",\"",
+                "must differ from",
+            ),
+            ("[columns]\nbetrag = \"Betrag\"", "there is no such column"),
+            (
+                "[columns]\namount = \"B\"\ncurrency = \"b\"",
+                "\"b\" is already mapped to amount",
+            ),
+            ("[columns]\namount = \" \"", "the name is empty"),
+        ] {
+            let error = parse_options(text).expect_err(text);
+            assert!(error.contains(expected), "{error}");
+        }
+        assert!(parse_options("decimal_comma = true\nthousands_separator = \".\"").is_ok());
+    }
+}

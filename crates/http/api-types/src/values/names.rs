@@ -1,0 +1,40 @@
+//! Schemas for fields that hold the name of a flag or a result. The fields are strings, so that a client can read a
+//! name that a later release adds.
+
+use super::Id;
+use super::schemas::field_schemas;
+use ledger::{AccountFlags, CancelTransferResult, CreateAccountResult, CreateTransferResult, TransferFlags};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use std::borrow::Cow;
+
+pub(crate) enum AccountFlag {}
+pub(crate) enum TransferFlag {}
+pub(crate) enum AccountResult {}
+pub(crate) enum TransferResult {}
+pub(crate) enum TransactionResult {}
+pub(crate) enum CancelResult {}
+pub(crate) enum DescribeLedgerResult {}
+
+fn one_of<'a>(names: impl Iterator<Item = &'a str>) -> Schema {
+    json_schema!({ "type": "string", "enum": Vec::from_iter(names.map(str::to_lowercase)) })
+}
+
+fn transfer_results() -> impl Iterator<Item = &'static str> {
+    CreateTransferResult::ALL.iter().map(|it| it.name())
+}
+
+field_schemas! {
+    [] AccountFlag => one_of(AccountFlags::all().iter_names().map(|(name, _)| name));
+    [] TransferFlag => one_of(TransferFlags::all().iter_names().map(|(name, _)| name));
+    [] AccountResult => one_of(CreateAccountResult::ALL.iter().map(|it| it.name()));
+    [] TransferResult => one_of(transfer_results());
+    [] TransactionResult => one_of(["committed", "already_committed"].into_iter().chain(transfer_results()));
+    [] CancelResult => one_of(CancelTransferResult::ALL.iter().map(|it| it.name()));
+    [] DescribeLedgerResult => one_of(ledger::DescribeLedgerResult::ALL.iter().map(|it| it.name()));
+}
+
+/// An id.
+// Generated clients have this name.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "only its schema is used")]
+pub(crate) struct Uint128(Id);

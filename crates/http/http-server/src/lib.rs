@@ -1,0 +1,14 @@
+//! The HTTP listener of a node and of the monitoring services: TLS, the PROXY protocol, limits, timeouts for slow clients,
+//! security headers and graceful shutdown. It knows no route.
+
+mod acceptor;
+mod connection;
+mod headers;
+mod protocol_timeout;
+mod proxy_protocol;
+mod tls_accept;
+mod write_timeout;
+
+pub use acceptor::{Acceptor, HEAD_TIMEOUT, TLS_REQUIRED_PROBLEM, WRITE_TIMEOUT, serve_router};
+pub use connection::ConnectionHandle;
+pub use proxy_protocol::ClientAddress;

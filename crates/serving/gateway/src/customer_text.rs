@@ -1,0 +1,430 @@
+//! What happens to a client's text on its way into the ledger: it is checked for card numbers, and encrypted so that an
+//! erasure can destroy it.
+
+use crate::accounts::account_ids;
+use crate::writes::effects::resolves_hold;
+use crate::writes::stated_texts::{Payments, StatedText};
+use crate::{AuthError, Enforcer};
+use controls_state::compliance::{ComplianceAction, ComplianceSetting};
+use controls_state::contract::PersonalData;
+use controls_state::privacy::{PrivacyAction, PrivacySetting};
+use controls_state::{Action, Setting};
+use ledger::envelope::{Envelope, HEADERS_SINCE};
+use ledger::{Account, AccountId, EventMetadata, Events, Transfer, TransferId};
+use node::{PlainText, RequestBody};
+use payment_view::StatedPayment;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Instant;
+
+/// The text that a client sends with a payment.
+#[derive(Clone, Debug, Default)]
+pub struct PaymentText {
+    /// Compact JSON.
+    pub metadata: Option<String>,
+    /// Indexed text, such as an order number.
+    pub reference: Option<String>,
+}
+
+/// An event whose metadata belongs to one or two accounts.
+pub trait HasAccounts {
+    /// The accounts as the event states them. A post or a void may state 0.
+    fn accounts(&self) -> [AccountId; 2];
+}
+
+impl HasAccounts for Account {
+    fn accounts(&self) -> [AccountId; 2] {
+        [self.id; 2]
+    }
+}
+
+impl HasAccounts for Transfer {
+    fn accounts(&self) -> [AccountId; 2] {
+        account_ids(self)
+    }
+}
+
+/// The accounts whose keys encrypt the text of a chain, which must not be empty.
+fn text_owners(legs: &[Transfer], is_destroyed: impl Fn(AccountId) -> bool) -> Vec<AccountId> {
+    let first = legs[0].accounts();
+    if legs.len() == 1 || first.into_iter().any(&is_destroyed) {
+        return first.to_vec();
+    }
+    let mut seen = BTreeSet::new();
+    let accounts = legs.iter().flat_map(Transfer::accounts);
+    let accounts = accounts.filter(|id| seen.insert(*id) && !is_destroyed(*id));
+    accounts.take(node::ACCOUNTS_PER_TEXT_MAX).collect()
+}
+
+fn has_card_number(stated: &StatedPayment) -> bool {
+    match stated.flat() {
+        // Most texts have no run of digits, which one pass over all members shows.
+        Some(_) if !card_numbers::may_contain(stated.json()) => false,
+        Some(mut members) => {
+            members.any(|(key, text)| card_numbers::contains(key) || card_numbers::contains(text))
+        }
+        None => card_numbers::contains_in_json(stated.json().as_bytes()),
+    }
+}
+
+impl Enforcer {
+    /// Builds accounts with their metadata encrypted. `metadata` is compact JSON, in ascending index order.
+    ///
+    /// # Errors
+    /// [`AuthError::CardNumber`].
+    pub fn build_accounts(
+        &self,
+        events: Vec<Account>,
+        metadata: Vec<(u32, String)>,
+    ) -> Result<Events<Account>, AuthError> {
+        let texts = metadata.into_iter().map(|(index, json)| {
+            let position = (events.len() > 1).then_some(index);
+            Ok((
+                index,
+                self.checked_text(Some(&StatedPayment::read(json)), None, position)?,
+            ))
+        });
+        let texts = texts.collect::<Result<_, AuthError>>()?;
+        Ok(self.with_encrypted_texts(events, texts))
+    }
+
+    /// Each text comes with the index of its event.
+    fn with_encrypted_texts<E: HasAccounts>(
+        &self,
+        events: Vec<E>,
+        texts: Vec<(u32, PlainText)>,
+    ) -> Events<E> {
+        let mut metadata = Vec::new();
+        if !texts.is_empty() {
+            let (indexes, texts): (Vec<u32>, Vec<_>) = texts.into_iter().unzip();
+            let accounts: Vec<_> = indexes
+                .iter()
+                .map(|index| events[*index as usize].accounts())
+                .collect();
+            let set = self.node.key_set().ok().flatten();
+            let encrypted = self.node.encrypt_event_texts(set.as_deref(), &accounts, texts);
+            metadata.extend(
+                indexes
+                    .into_iter()
+                    .zip(encrypted)
+                    .map(|(index, sealed)| EventMetadata { index, sealed }),
+            );
+        }
+        Events { events, metadata }
+    }
+
+    /// Like [`Self::build_accounts`], for transfers, which may have references.
+    ///
+    /// # Errors
+    /// [`AuthError::CardNumber`].
+    pub fn build_transfers(
+        &self,
+        transfers: Vec<Transfer>,
+        metadata: Vec<(u32, String)>,
+        references: Vec<(u32, String)>,
+    ) -> Result<Payments, AuthError> {
+        let stated = metadata
+            .into_iter()
+            .map(|(index, json)| (index, StatedPayment::read(json)));
+        self.build_payments(transfers, stated.collect(), references)
+    }
+
+    /// Like [`Self::build_transfers`], for metadata that was read already.
+    ///
+    /// # Errors
+    /// [`AuthError::CardNumber`].
+    pub fn build_payments(
+        &self,
+        events: Vec<Transfer>,
+        stated: Vec<(u32, StatedPayment)>,
+        references: Vec<(u32, String)>,
+    ) -> Result<Payments, AuthError> {
+        let (mut plaintexts, mut texts) =
+            (Vec::with_capacity(stated.len()), Vec::with_capacity(stated.len()));
+        let (mut stated, mut references) = (stated.into_iter().peekable(), references.into_iter().peekable());
+        while let Some(index) = [stated.peek().map(|it| it.0), references.peek().map(|it| it.0)]
+            .into_iter()
+            .flatten()
+            .min()
+        {
+            let own = stated.next_if(|it| it.0 == index).map(|(_, it)| Arc::new(it));
+            let reference = references.next_if(|it| it.0 == index).map(|(_, it)| it);
+            let text = self.checked_text(own.as_deref(), reference, (events.len() > 1).then_some(index))?;
+            plaintexts.push((index, text));
+            texts.extend(own.map(|stated| StatedText {
+                index: index as usize,
+                stated,
+            }));
+        }
+        Ok(Payments {
+            stored: self.with_encrypted_texts(events, plaintexts),
+            texts,
+            unused_ids: Vec::new(),
+        })
+    }
+
+    /// Checks for card numbers, and notes unreadable metadata. `index` is the event's position in a batch.
+    fn checked_text(
+        &self,
+        stated: Option<&StatedPayment>,
+        reference: Option<String>,
+        index: Option<u32>,
+    ) -> Result<PlainText, AuthError> {
+        let field = |name: &str| match index {
+            Some(index) => format!("the {name} at index {index}"),
+            None => name.to_owned(),
+        };
+        if !stated.is_none_or(StatedPayment::is_readable) {
+            self.has_seen_unreadable_metadata.store(true, Relaxed);
+        }
+        if stated.is_some_and(has_card_number) {
+            self.found_card_number(field("metadata"))?;
+        }
+        if reference.as_deref().is_some_and(card_numbers::contains) {
+            self.found_card_number(field("reference"))?;
+        }
+        let metadata = stated.map(|it| {
+            // The reference is appended before the encryption.
+            let mut json =
+                Vec::with_capacity(it.json().len() + reference.as_ref().map_or(0, |it| it.len() + 1));
+            json.extend_from_slice(it.json().as_bytes());
+            json
+        });
+        Ok(PlainText { metadata, reference })
+    }
+
+    /// Builds a single transfer, or the linked transfers of a transaction. The first one holds the text, which belongs to
+    /// the accounts of all of them, up to a limit. From rules version 9, every leg records the transaction's `id`.
+    ///
+    /// # Errors
+    /// [`AuthError::CardNumber`], or [`AuthError::Internal`] if a leg's id is not derived from `id`.
+    pub fn build_transaction(
+        &self,
+        id: Option<u128>,
+        legs: Vec<Transfer>,
+        text: &PaymentText,
+    ) -> Result<Payments, AuthError> {
+        if let Some(id) = id
+            && (0u32..)
+                .zip(&legs)
+                .any(|(index, leg)| leg.id.0 != self.leg_id(id, index))
+        {
+            return Err(AuthError::Internal);
+        }
+        // A request with a reference is only queued under the rules that have headers.
+        let id = id.filter(|_| text.reference.is_some() || self.node.rules_version() >= HEADERS_SINCE);
+        let stated = text.metadata.clone().map(StatedPayment::read).map(Arc::new);
+        let text = self.checked_text(stated.as_deref(), text.reference.clone(), None)?;
+        let mut metadata = Vec::new();
+        if text != PlainText::default() && !legs.is_empty() {
+            let set = self.node.key_set().ok().flatten();
+            let owners = text_owners(&legs, |account| {
+                set.as_ref().is_some_and(|set| set.is_destroyed(account.0))
+            });
+            let sealed = self.node.encrypt_event_text(set.as_deref(), &owners, id, text);
+            metadata.push(EventMetadata { index: 0, sealed });
+        }
+        if id.is_some() {
+            let header = Envelope {
+                transaction_id: id,
+                ..Envelope::default()
+            };
+            let sealed = header.encode();
+            let without_text = (0u32..).take(legs.len()).skip(metadata.len());
+            metadata.extend(without_text.map(|index| EventMetadata {
+                index,
+                sealed: sealed.clone(),
+            }));
+        }
+        let text = stated
+            .filter(|_| !legs.is_empty())
+            .map(|stated| StatedText { index: 0, stated });
+        Ok(Payments {
+            stored: Events {
+                events: legs,
+                metadata,
+            },
+            texts: Vec::from_iter(text),
+            unused_ids: Vec::new(),
+        })
+    }
+
+    /// Makes sure that the active rules can store the references of these transfers.
+    pub(crate) fn require_rules_for_references(&self, metadata: &[EventMetadata]) -> Result<(), AuthError> {
+        match metadata
+            .iter()
+            .any(|at| Envelope::parse(&at.sealed).reference_hash.is_some())
+        {
+            true => self.require_rules(HEADERS_SINCE),
+            false => Ok(()),
+        }
+    }
+
+    /// Checks the text that staff put into a command of the controls.
+    pub(crate) fn check_command_for_card_numbers(&self, action: &Action) -> Result<(), AuthError> {
+        let texts = match action {
+            Action::Reject { reason, .. }
+            | Action::Compliance(ComplianceAction::Freeze { reason, .. })
+            | Action::Compliance(ComplianceAction::FreezePartly { reason, .. })
+            | Action::Set(Setting::Compliance(ComplianceSetting::NarrowFreeze { reason, .. }))
+            | Action::Compliance(ComplianceAction::FreezeCustomer { reason, .. })
+            | Action::Set(Setting::Compliance(ComplianceSetting::UnfreezeCustomer { reason, .. }))
+            | Action::Compliance(ComplianceAction::RevokeClearance { reason, .. })
+            | Action::Set(Setting::Compliance(ComplianceSetting::Unfreeze { reason, .. })) => {
+                vec![("reason", reason)]
+            }
+            Action::CloseCase { note, .. } => vec![("note", note)],
+            Action::Set(Setting::Compliance(ComplianceSetting::ClosePeriod { name, .. })) => {
+                vec![("name", name)]
+            }
+            Action::Set(Setting::Privacy(PrivacySetting::Erase { reference, .. })) => {
+                vec![("reference", reference)]
+            }
+            Action::Privacy(PrivacyAction::PlaceHold { name, hold }) => {
+                vec![("name", name), ("reason", &hold.reason)]
+            }
+            _ => Vec::new(),
+        };
+        debug_assert_eq!(
+            !texts.is_empty(),
+            action.kind().contract().personal_data == PersonalData::StaffText,
+            "the contract declares the text of {:?}",
+            action.kind()
+        );
+        texts
+            .into_iter()
+            .try_for_each(|(field, text)| self.check_for_card_number(field, text))
+    }
+
+    /// Whether text with a card number is refused, instead of only counted.
+    #[must_use]
+    pub fn refuses_card_numbers(&self) -> bool {
+        self.node.controls().privacy().refuses_card_numbers()
+    }
+
+    /// Counts a card number in text that is about to be stored.
+    ///
+    /// # Errors
+    /// [`AuthError::CardNumber`] with the name of the field, if card numbers are refused.
+    pub fn check_for_card_number(&self, field: &str, text: &str) -> Result<(), AuthError> {
+        match card_numbers::contains(text) {
+            true => self.found_card_number(field.to_owned()),
+            false => Ok(()),
+        }
+    }
+
+    fn found_card_number(&self, field: String) -> Result<(), AuthError> {
+        let refuses = self.refuses_card_numbers();
+        self.card_numbers_found[usize::from(refuses)].fetch_add(1, Relaxed);
+        if !refuses {
+            let now = node::SystemClock::wall_clock_now().0;
+            self.note_failure(controls_report::Failure::CARD_NUMBER_STORED, now);
+        }
+        match refuses {
+            true => Err(AuthError::CardNumber(field)),
+            false => Ok(()),
+        }
+    }
+
+    /// Encrypts the metadata of posts and voids under the keys of their holds' accounts. Returns the ids of the holds
+    /// that do not exist, and which must still be unused when the request is applied.
+    pub(crate) async fn encrypt_for_holds(
+        &self,
+        deadline: Instant,
+        Events { events, metadata }: &mut Events<Transfer>,
+    ) -> Result<Vec<TransferId>, AuthError> {
+        let inherits = |it: &Transfer| resolves_hold(it) && it.accounts().contains(&AccountId(0));
+        let inheriting: Vec<&Transfer> = metadata
+            .iter()
+            .filter(|at| at.has_text())
+            .map(|at| &events[at.index as usize])
+            .filter(|it| inherits(it))
+            .collect();
+        let Some(set) = self
+            .node
+            .key_set()
+            .ok()
+            .flatten()
+            .filter(|_| !inheriting.is_empty())
+        else {
+            return Ok(Vec::new());
+        };
+        let mut holds = self.look_up_holds(deadline, inheriting).await?;
+        holds.add_from_request(events);
+        for at in metadata
+            .iter_mut()
+            .filter(|at| at.has_text() && inherits(&events[at.index as usize]))
+        {
+            let accounts = holds.effective_transfer(&events[at.index as usize]).accounts();
+            let transaction_id = Envelope::parse(&at.sealed).transaction_id;
+            let text = self.node.decrypt_text(&at.sealed)?;
+            at.sealed = self
+                .node
+                .encrypt_event_text(Some(&set), &accounts, transaction_id, text);
+        }
+        Ok(holds.unused_ids)
+    }
+
+    /// Gives posts and voids the accounts of their holds.
+    pub(crate) async fn inherit_accounts(
+        &self,
+        deadline: Instant,
+        transfers: &mut [&mut Transfer],
+    ) -> Result<(), AuthError> {
+        let holds = self
+            .look_up_holds(deadline, transfers.iter().map(|it| &**it).collect::<Vec<_>>())
+            .await?;
+        for transfer in transfers {
+            [transfer.debit_account_id, transfer.credit_account_id] =
+                holds.effective_transfer(transfer).accounts();
+        }
+        Ok(())
+    }
+
+    /// The last step before a request is queued, after its screening: while privacy is on, no customer's text may
+    /// remain under a data key alone.
+    pub(crate) fn make_erasable(&self, body: &mut RequestBody) -> Result<(), AuthError> {
+        match body {
+            RequestBody::CreateAccounts(events) => self.make_events_erasable(events),
+            RequestBody::CreateTransfers(events)
+            | RequestBody::Refund(events)
+            | RequestBody::CheckPaymentFile { events, .. } => self.make_events_erasable(events),
+            RequestBody::PutDocuments(documents) => {
+                for label in documents.iter_mut().filter(|it| {
+                    state::document_kind(it.collection).contract().personal_data == PersonalData::AccountKey
+                }) {
+                    if let Some(set) = self.node.key_set()? {
+                        self.node
+                            .make_erasable(&set, [AccountId(label.key); 2], &mut label.value)?;
+                    }
+                }
+                Ok(())
+            }
+            // A replayed step keeps its original ciphertext, and the compliance service encrypts the text of cases.
+            RequestBody::Replay(_) | RequestBody::Controls(_) => Ok(()),
+            RequestBody::DescribeLedger(_)
+            | RequestBody::CancelScheduled(_)
+            | RequestBody::ChangeAccess(_)
+            | RequestBody::ActivateRules(_)
+            | RequestBody::LockImports(_)
+            | RequestBody::RenewImportLocks(_)
+            | RequestBody::Shards(_) => Ok(()),
+        }
+    }
+
+    fn make_events_erasable<E: HasAccounts>(
+        &self,
+        Events { events, metadata }: &mut Events<E>,
+    ) -> Result<(), AuthError> {
+        if metadata.iter().any(EventMetadata::has_text)
+            && let Some(set) = self.node.key_set()?
+        {
+            for at in metadata {
+                self.node
+                    .make_erasable(&set, events[at.index as usize].accounts(), &mut at.sealed)?;
+            }
+        }
+        Ok(())
+    }
+}

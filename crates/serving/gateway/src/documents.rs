@@ -1,0 +1,62 @@
+//! Encrypts, writes and decrypts documents. The callers in this crate authorize each use.
+
+use crate::controls::rules_activation::unexpected_reply;
+use crate::{AuthError, Enforcer, Request};
+use ledger::{EncryptedMetadata, PARTIES_SINCE, RECORDS_SINCE};
+use node::{Node, Preconditions, ReadError, Reply, RequestBody};
+use records::{Collection, PutDocument};
+
+/// The plaintext of a document's value or attachment.
+pub(crate) fn decrypt(node: &Node, ciphertext: &EncryptedMetadata) -> Result<Vec<u8>, ReadError> {
+    Ok(node
+        .decrypt_metadata(Some(ciphertext.clone()))?
+        .unwrap_or_default())
+}
+
+impl Enforcer {
+    /// Encrypts a document that has no attachment.
+    pub(crate) fn document(&self, collection: Collection, key: u128, value: &[u8]) -> PutDocument {
+        PutDocument {
+            collection,
+            key,
+            value: self.node.encrypt_metadata(value),
+            attachment: EncryptedMetadata::default(),
+        }
+    }
+
+    /// Writes documents, and waits until they are final.
+    pub(crate) async fn put_documents(
+        &self,
+        request: Request<'_>,
+        documents: Vec<PutDocument>,
+    ) -> Result<(), AuthError> {
+        self.put_documents_if(request, documents, Preconditions::default())
+            .await
+    }
+
+    pub(crate) async fn put_documents_if(
+        &self,
+        request: Request<'_>,
+        documents: Vec<PutDocument>,
+        conditions: Preconditions,
+    ) -> Result<(), AuthError> {
+        self.require_rules(RECORDS_SINCE)?;
+        let records = self.node.records();
+        let replaces_version = |it: &PutDocument| {
+            matches!(
+                it.collection,
+                Collection::AccountLabels | Collection::PaymentMapping
+            ) && records.document(it.collection, it.key).is_some()
+        };
+        if documents.iter().any(replaces_version) {
+            self.prefer_rules(PARTIES_SINCE)?;
+        }
+        match self
+            .submit_screened_if(request, RequestBody::PutDocuments(documents), conditions)
+            .await?
+        {
+            Reply::DocumentsWritten => Ok(()),
+            other => Err(unexpected_reply(&other)),
+        }
+    }
+}

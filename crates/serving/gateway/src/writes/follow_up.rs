@@ -1,0 +1,70 @@
+//! What captures, voids, adjustments and refunds share: each acts on earlier transfers, under an id of its own.
+
+use crate::action::LOOKUP_TRANSFERS;
+use crate::writes::idempotency::KeyScope;
+use crate::{AuthError, PaymentText, Portion, Request, RequestKey, Write, Writes};
+use ledger::{Transfer, TransferId};
+
+/// A request for a capture, a void, an adjustment, a refund or a reversal.
+#[derive(Debug)]
+pub struct FollowUp {
+    /// The id of the new transfer or transaction.
+    pub id: u128,
+    pub text: PaymentText,
+    /// Only a reversal has one.
+    pub accounting_date: Option<jiff::civil::Date>,
+    /// The value of the `Idempotency-Key` header.
+    pub idempotency_key: Option<Vec<u8>>,
+}
+
+impl FollowUp {
+    pub(crate) fn key(&self, request: Request<'_>, scope: KeyScope) -> Option<RequestKey> {
+        Some(RequestKey::scoped(
+            request,
+            scope,
+            self.idempotency_key.as_deref()?,
+        ))
+    }
+}
+
+/// The same caller's request to look up transfers.
+pub(crate) fn as_lookup(request: Request<'_>) -> Request<'_> {
+    Request {
+        action: &LOOKUP_TRANSFERS,
+        ..request
+    }
+}
+
+impl Writes {
+    /// The transfers of the transaction that a request acts on. The caller must be able to read all of them.
+    pub(crate) async fn legs_to_follow_up(
+        &self,
+        request: Request<'_>,
+        transaction: u128,
+    ) -> Result<Vec<Transfer>, AuthError> {
+        let legs = self.reads.transaction(as_lookup(request), transaction).await?;
+        self.reads
+            .without_renewals(request.deadline, legs.iter().map(|leg| leg.transfer).collect())
+            .await
+    }
+
+    /// Transfers that describe only what a request says, for the markers of its idempotency key. They are never booked.
+    /// `options` encodes its other fields.
+    pub(crate) fn fingerprint(
+        &self,
+        follow_up: &FollowUp,
+        original: TransferId,
+        portion: &Portion,
+        options: (u64, u32),
+    ) -> Result<Box<Write>, AuthError> {
+        let transfers = (0..).zip(portion.as_transfers()).map(|(index, item)| Transfer {
+            id: TransferId(self.leg_id(follow_up.id, index)),
+            user_data_128: original.0,
+            user_data_64: options.0,
+            user_data_32: options.1,
+            ..item
+        });
+        let events = self.build_transaction(Some(follow_up.id), transfers.collect(), &follow_up.text)?;
+        Ok(Box::new(Write::Transfers(events)))
+    }
+}

@@ -1,0 +1,302 @@
+//! Captures, voids and adjusts held payments. Each request books one linked chain, which [`HoldPlan`] builds.
+
+use crate::reads::hold_history::HoldHistory;
+use crate::writes::follow_up::as_lookup;
+use crate::writes::hold_plan::{HoldChain, HoldPlan};
+use crate::{
+    AuthError, Filtered, FollowUp, HoldChange, HoldState, Payments, Portion, Request, RequestKey,
+    TransactionResult, TransferResults, Write, Writes,
+};
+use boxed_async::boxed;
+use ledger::{
+    Balances, CreateTransferResult, RENEWALS_SINCE, TimestampNs, TransactionOutcome, Transfer, TransferId,
+    TransferReply,
+};
+use node::{SubmitError, SystemClock, TransferRecord};
+
+/// A request to change the holds of a payment.
+struct HoldRequest<'a> {
+    request: Request<'a>,
+    /// The first holds.
+    legs: Vec<Transfer>,
+    change: &'a HoldChange,
+    follow_up: &'a FollowUp,
+    /// The ids that its chain can use.
+    ids: Vec<TransferId>,
+    now: TimestampNs,
+}
+
+impl HoldRequest<'_> {
+    fn chain(&self, legs: &[HoldHistory], earlier: &[Transfer]) -> Result<HoldChain, AuthError> {
+        let Self { change, now, .. } = *self;
+        HoldPlan {
+            change,
+            legs,
+            ids: &self.ids,
+            earlier,
+            now,
+        }
+        .chain()
+    }
+}
+
+impl Writes {
+    /// Changes all holds of a transaction atomically. The new transfers form a transaction.
+    #[boxed]
+    pub async fn change_held_transaction(
+        &self,
+        request: Request<'_>,
+        held: u128,
+        change: &HoldChange,
+        follow_up: &FollowUp,
+    ) -> Result<TransactionResult, AuthError> {
+        let legs = self.legs_to_follow_up(request, held).await?;
+        self.change_holds(request, legs, change, follow_up).await
+    }
+
+    /// Like [`Self::change_held_transaction`], for one hold. A renewal stands for the hold that it continues.
+    #[boxed]
+    pub async fn change_hold(
+        &self,
+        request: Request<'_>,
+        hold: TransferId,
+        change: &HoldChange,
+        follow_up: &FollowUp,
+    ) -> Result<TransactionResult, AuthError> {
+        let original = self
+            .await_read(request.deadline, self.node.original_holds(vec![hold]))
+            .await?;
+        let hold = original.first().map_or(hold, |(_, original)| *original);
+        let found = self
+            .reads
+            .lookup_transfers(as_lookup(request), vec![hold])
+            .await?;
+        let leg = found
+            .items
+            .first()
+            .ok_or(AuthError::NotFound("transfer"))?
+            .transfer;
+        if matches!(change, HoldChange::Adjust { added: Some(_), .. })
+            && self
+                .await_read(request.deadline, self.node.chain(hold))
+                .await?
+                .len()
+                > 1
+        {
+            let detail = "cannot be added to one leg, because the controls judge the whole payment; adjust its transaction, or place a new hold if it has none";
+            return Err(AuthError::invalid_field("/add_amount", detail));
+        }
+        self.change_holds(request, vec![leg], change, follow_up).await
+    }
+
+    async fn change_holds(
+        &self,
+        request: Request<'_>,
+        legs: Vec<Transfer>,
+        change: &HoldChange,
+        follow_up: &FollowUp,
+    ) -> Result<TransactionResult, AuthError> {
+        let id_count = match change.is_final() {
+            true => legs.len(),
+            false => 2 * legs.len(),
+        };
+        let ids = (0..)
+            .take(id_count)
+            .map(|index| TransferId(self.leg_id(follow_up.id, index)));
+        let asked = HoldRequest {
+            request,
+            ids: ids.collect(),
+            legs,
+            change,
+            follow_up,
+            now: SystemClock::wall_clock_now().max(self.node.ledger_time()),
+        };
+        let key = self.key_of_hold_request(&asked)?;
+        let (mut chain, mut own) = self.plan_hold_request(&asked).await?;
+        loop {
+            if let Some(refusal) = self.earlier_refusal(&asked, &chain, &own).await {
+                return Ok(refusal);
+            }
+            self.authorize_new_totals(request, &chain.new_totals).await?;
+            let mut events = self.build_hold_chain(&asked, &chain)?;
+            if own[0] == TransferRecord::Unused {
+                // Another attempt may have built a longer chain, and used up an id that this one lacks.
+                let records = asked.ids.iter().zip(&own).enumerate();
+                let premises = records.filter(|(index, (_, record))| {
+                    (*index == 0 || *index >= chain.transfers.len()) && **record == TransferRecord::Unused
+                });
+                events.unused_ids.extend(premises.map(|(_, (id, _))| *id));
+            }
+            let result = match Box::pin(self.create_chain(request, events, key.as_ref(), false)).await {
+                Err(AuthError::Submit(SubmitError::PreconditionFailed)) => None,
+                Ok(result) if matches!(result.outcome, TransactionOutcome::Refused { .. }) => Some(result),
+                result => return result,
+            };
+            // Another request may have changed the holds since they were read.
+            match (self.plan_hold_request(&asked).await, result) {
+                (Ok((current, _)), Some(refusal)) if current == chain => return Ok(refusal),
+                (Err(AuthError::Invalid { .. }), Some(refusal)) => return Ok(refusal),
+                (Err(_), Some(_)) => return Err(AuthError::ResponseLost),
+                (planned, _) => (chain, own) = planned?,
+            }
+        }
+    }
+
+    /// The result of an earlier attempt that has used up one of the ids. A shorter chain would escape that id, and an increase
+    /// would be proposed again.
+    async fn earlier_refusal(
+        &self,
+        asked: &HoldRequest<'_>,
+        chain: &HoldChain,
+        own: &[TransferRecord],
+    ) -> Option<TransactionResult> {
+        let skipped = if chain.new_totals.is_empty() {
+            chain.transfers.len()
+        } else {
+            0
+        };
+        let mut records = asked
+            .ids
+            .iter()
+            .zip(own)
+            .skip(skipped)
+            .filter(|_| own[0].transfer().is_none());
+        let (id, reason) = records.find_map(|(id, record)| match record {
+            TransferRecord::Failed { reason, .. } => Some((*id, *reason)),
+            _ => None,
+        })?;
+        let result = CreateTransferResult::IdAlreadyFailed;
+        let reply = TransferReply {
+            result,
+            timestamp: TimestampNs(0),
+            debit: Balances::default(),
+            credit: Balances::default(),
+            reason,
+        };
+        let mut results = TransferResults::unrestricted(vec![reply], false);
+        self.reads
+            .add_refusing_controls(asked.request.deadline, &[id], &mut results)
+            .await;
+        Some(TransactionResult {
+            transfers: chain.transfers[..1].to_vec(),
+            outcome: TransactionOutcome::Refused { index: 0, result },
+            results: Filtered(results),
+        })
+    }
+
+    /// The chain to submit, and the records of the request's ids. A repeat gets the chain of its first attempt.
+    async fn plan_hold_request(
+        &self,
+        asked: &HoldRequest<'_>,
+    ) -> Result<(HoldChain, Vec<TransferRecord>), AuthError> {
+        let deadline = asked.request.deadline;
+        // In this order, the histories include whatever the records show.
+        let own = self.transfer_records(deadline, &asked.ids).await?;
+        let mut legs = self.reads.hold_histories(deadline, &asked.legs).await?;
+        let mut earlier = Vec::from_iter(own.iter().map_while(|it| it.transfer().copied()));
+        match earlier.first() {
+            Some(first) => legs.iter_mut().for_each(|it| it.rewind_to_before(first)),
+            None if asked.change.is_final() => {}
+            None => earlier = self.transfers_proposed_earlier(asked),
+        }
+        Ok((asked.chain(&legs, &earlier)?, own))
+    }
+
+    /// What the caller has already proposed under this id. A retry must be the same request, although time has passed.
+    fn transfers_proposed_earlier(&self, asked: &HoldRequest<'_>) -> Vec<Transfer> {
+        let (controls, maker) = (self.node.controls(), asked.request.caller.actor_id().0);
+        let mut own = controls.proposals().filter(|it| u128::from(it.maker) == maker);
+        let found = own.rfind(|it| {
+            it.stored_transfers()
+                .first()
+                .is_some_and(|first| first.id == asked.ids[0])
+        });
+        found.map(|it| it.stored_transfers().to_vec()).unwrap_or_default()
+    }
+
+    fn build_hold_chain(&self, asked: &HoldRequest<'_>, chain: &HoldChain) -> Result<Payments, AuthError> {
+        if !chain.renewals.is_empty() {
+            self.require_rules(RENEWALS_SINCE)?;
+        }
+        let FollowUp { id, text, .. } = asked.follow_up;
+        let mut events = self.build_transaction(Some(*id), chain.transfers.clone(), text)?;
+        for (index, mark) in &chain.renewals {
+            // Under these rules, every leg has a header.
+            let header = &mut events.stored.metadata[*index].sealed;
+            *header = mark.prepend_to(header);
+        }
+        Ok(events)
+    }
+
+    /// The markers of a key must not depend on what else has happened to the payment.
+    fn key_of_hold_request(&self, asked: &HoldRequest<'_>) -> Result<Option<RequestKey>, AuthError> {
+        let (kind, timeout) = match asked.change {
+            HoldChange::Adjust { timeout, .. } => (u64::from(timeout.is_some()), *timeout),
+            change => (u64::from(change.is_final()), None),
+        };
+        let Some(mut key) = asked.follow_up.key(asked.request, asked.change.key_scope()) else {
+            return Ok(None);
+        };
+        // Earlier releases marked a capture or a void by its chain, for holds that nothing else had touched.
+        let untouched = Vec::from_iter(asked.legs.iter().copied().map(HoldHistory::untouched));
+        let marked = match asked.change.is_final().then(|| asked.chain(&untouched, &[])) {
+            Some(Ok(chain)) => Box::new(Write::Transfers(self.build_hold_chain(asked, &chain)?)),
+            _ => {
+                let portion = asked.change.portion().unwrap_or(&Portion::All);
+                self.fingerprint(
+                    asked.follow_up,
+                    asked.legs[0].id,
+                    portion,
+                    (kind, timeout.unwrap_or(0)),
+                )?
+            }
+        };
+        key.marked_request = Some(marked);
+        Ok(Some(key))
+    }
+
+    /// Policies judge an increased payment as if all of it were held at once.
+    async fn authorize_new_totals(&self, request: Request<'_>, totals: &[Transfer]) -> Result<(), AuthError> {
+        if totals.is_empty() {
+            return Ok(());
+        }
+        let permissions =
+            self.authorizer
+                .permissions(&self.node.access(), request.caller, request.action, None)?;
+        let decision =
+            Box::pin(self.authorize_transfer_effects(request.deadline, &permissions, totals)).await?;
+        decision
+            .is_allowed
+            .then_some(())
+            .ok_or(AuthError::NotAllowed(request.action.name))
+    }
+
+    /// The state of a hold that the caller has just repeated unchanged. It is open while a renewal is, and posted once any
+    /// part is. `None` if it was resolved by something that the caller may not read.
+    #[boxed]
+    pub async fn repeated_hold_state(
+        &self,
+        request: Request<'_>,
+        hold: &Transfer,
+    ) -> Result<Option<HoldState>, AuthError> {
+        let filter = self.reads.write_result_filter(request.caller);
+        let state = async {
+            let history = self
+                .reads
+                .hold_histories(request.deadline, std::slice::from_ref(hold))
+                .await?
+                .remove(0);
+            let Some(last) = &history.latest().resolution else {
+                return Ok(Some(HoldState::Open));
+            };
+            let outcome = history.posts().next().unwrap_or(last).clone();
+            let mut visible = self
+                .reads
+                .filter_rows(request.deadline, &filter, vec![outcome])
+                .await?;
+            Ok(visible.pop().flatten().map(Box::new).map(HoldState::Resolved))
+        };
+        // The hold exists, so a failed lookup must not report that nothing was done.
+        state.await.map_err(|_: AuthError| AuthError::ResponseLost)
+    }
+}

@@ -165,6 +165,10 @@ fn main() -> ExitCode {
         Task::Properties => tier::test_properties(),
         Task::Clusters { filter } => tier::test_clusters(filter.as_deref()),
         Task::Nightly(options) => nightly::run(&options),
+        // Timing single sign-on needs the tests' identity provider.
+        Task::Bench(options) if options.cluster_options.operations => {
+            setup::install_tools(&[tier::Tier::System]).and_then(|()| bench::run(&options))
+        }
         Task::Bench(options) => bench::run(&options),
         Task::Dist(options) => dist::run(&options),
         Task::Crash(options) => campaigns::crash(&options),

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use tooling::binary;
+use tooling::cluster::Cluster;
 use tooling::conda::LOG_STORE;
 use tooling::process::{capture, run, target_folder};
 
@@ -38,18 +39,15 @@ pub fn run_test(options: &Options) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
-    let cluster = Cluster {
-        program,
-        directory: folder.join("cluster"),
-    };
+    let cluster = Cluster::new(&program, &folder.join("cluster"));
     let store = LogStore::install(folder.join("store"))?;
     let running_store = store.start()?;
     let address = format!("http://127.0.0.1:{PORT}");
-    cluster.run_command(&["logs", "prepare", "--to", &address])?;
-    cluster.start(&address)?;
+    run(Command::new(&program).args(["logs", "prepare", "--to", &address]))?;
+    start_with_store(&cluster, &address)?;
     let result = run_outage(options, &cluster, &store, running_store);
     // Stop the cluster even if the test failed.
-    let stop_result = cluster.run_command(&["cluster", "down", "--dir"]);
+    let stop_result = cluster.down();
     let store = result?;
     stop_result?;
     compare_line_counts(&cluster, &store)
@@ -62,138 +60,117 @@ fn run_outage(
     store: &LogStore,
     running: RunningStore,
 ) -> Result<RunningStore> {
-    let log_level_args = ["log.level=debug", "--why", "many lines", "--dir"];
-    cluster.run_command(&[&["cluster", "config", "set"], &log_level_args[..]].concat())?;
-    cluster.run_load()?;
+    cluster.run("config set log.level=debug --why test")?;
+    run_load(cluster)?;
     println!("stopping the log store for {} minutes", options.minutes);
     drop(running);
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(options.minutes * 60) {
-        cluster.run_load()?;
+        run_load(cluster)?;
         std::thread::sleep(LOAD_PAUSE);
     }
     println!("restarting the log store");
     let running = store.start()?;
-    cluster.run_load()?;
+    run_load(cluster)?;
     Ok(running)
 }
 
-struct Cluster {
-    program: PathBuf,
-    directory: PathBuf,
+/// Creates a cluster with `up`, then adds the store to its topology and restarts it.
+fn start_with_store(cluster: &Cluster, store_url: &str) -> Result<()> {
+    cluster.up("")?;
+    cluster.down()?;
+    let file = cluster.directory.join("cluster.toml");
+    let text = fs::read_to_string(&file)? + &format!("\n[logs]\nto = \"{store_url}\"\n");
+    fs::write(&file, text)?;
+    cluster.up("").map(drop)
 }
 
-impl Cluster {
-    /// Runs a `shanraq` command. If the arguments end with `--dir`, appends the cluster's directory.
-    fn run_command(&self, args: &[&str]) -> Result<()> {
-        let mut command = Command::new(&self.program);
-        command.args(args);
-        if args.last() == Some(&"--dir") {
-            command.arg(&self.directory);
-        }
-        run(&mut command)
-    }
+fn topology(cluster: &Cluster) -> Result<toml::Table> {
+    Ok(fs::read_to_string(cluster.directory.join("cluster.toml"))?.parse()?)
+}
 
-    /// Creates a cluster with `up`, then adds the store to its topology and restarts it.
-    fn start(&self, store_url: &str) -> Result<()> {
-        let up = ["cluster", "up", "--detach", "--dir"];
-        self.run_command(&up)?;
-        self.run_command(&["cluster", "down", "--dir"])?;
-        let file = self.directory.join("cluster.toml");
-        let text = fs::read_to_string(&file)? + &format!("\n[logs]\nto = \"{store_url}\"\n");
-        fs::write(&file, text)?;
-        self.run_command(&up)
-    }
+fn hosts(cluster: &Cluster) -> Result<Vec<toml::Value>> {
+    let topology = topology(cluster)?;
+    let hosts = topology.get("hosts").and_then(toml::Value::as_array);
+    Ok(hosts.context("the topology has no hosts")?.clone())
+}
 
-    fn topology(&self) -> Result<toml::Table> {
-        Ok(fs::read_to_string(self.directory.join("cluster.toml"))?.parse()?)
-    }
+/// Sends transfers through the first host's load balancer.
+fn run_load(cluster: &Cluster) -> Result<()> {
+    let (topology, hosts) = (topology(cluster)?, hosts(cluster)?);
+    let ports = topology.get("ports").context("the topology has no ports table")?;
+    let host = hosts[0].get("address").and_then(toml::Value::as_str);
+    let address = format!(
+        "{}:{}",
+        host.context("the host has no address")?,
+        ports["balancer_api"]
+    );
+    let mut command = Command::new(&cluster.program);
+    command.args([
+        "bench",
+        "--workload",
+        "calls",
+        "--transfers",
+        "20000",
+        "--json",
+        "--address",
+    ]);
+    let output = command.arg(address).output().context("cannot run the load")?;
+    // Exit code 2 means that some transfers failed, which still produces log lines.
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        matches!(output.status.code(), Some(0 | 2)),
+        "the load failed: {stderr}"
+    );
+    Ok(())
+}
 
-    fn hosts(&self) -> Result<Vec<toml::Value>> {
-        let topology = self.topology()?;
-        let hosts = topology.get("hosts").and_then(toml::Value::as_array);
-        Ok(hosts.context("the topology has no hosts")?.clone())
-    }
-
-    /// Sends transfers through the first host's load balancer.
-    fn run_load(&self) -> Result<()> {
-        let (topology, hosts) = (self.topology()?, self.hosts()?);
-        let ports = topology.get("ports").context("the topology has no ports table")?;
-        let host = hosts[0].get("address").and_then(toml::Value::as_str);
-        let address = format!(
-            "{}:{}",
-            host.context("the host has no address")?,
-            ports["balancer_api"]
-        );
-        let mut command = Command::new(&self.program);
-        command.args([
-            "bench",
-            "--workload",
-            "calls",
-            "--transfers",
-            "20000",
-            "--json",
-            "--address",
-        ]);
-        let output = command.arg(address).output().context("cannot run the load")?;
-        // Exit code 2 means that some transfers failed, which still produces log lines.
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(
-            matches!(output.status.code(), Some(0 | 2)),
-            "the load failed: {stderr}"
-        );
-        Ok(())
-    }
-
-    /// Each shipped log file with its host and service, read from the rsyslog configuration.
-    fn shipped_files(&self) -> Result<Vec<(String, String, PathBuf)>> {
-        let mut files = Vec::new();
-        for (host, config) in self.shipper_configs()? {
-            for line in fs::read_to_string(config)?.lines() {
-                let value = |name: &str| Some(line.split_once(&format!(" {name}=\""))?.1.split_once('"')?.0);
-                if let (true, Some(tag), Some(file)) =
-                    (line.starts_with("input("), value("tag"), value("file"))
-                {
-                    files.extend(
-                        expand_path(Path::new(file))?
-                            .into_iter()
-                            .map(|file| (host.clone(), tag.to_owned(), file)),
-                    );
-                }
+/// Each shipped log file with its host and service, read from the rsyslog configuration.
+fn shipped_files(cluster: &Cluster) -> Result<Vec<(String, String, PathBuf)>> {
+    let mut files = Vec::new();
+    for (host, config) in shipper_configs(cluster)? {
+        for line in fs::read_to_string(config)?.lines() {
+            let value = |name: &str| Some(line.split_once(&format!(" {name}=\""))?.1.split_once('"')?.0);
+            if let (true, Some(tag), Some(file)) = (line.starts_with("input("), value("tag"), value("file")) {
+                files.extend(
+                    expand_path(Path::new(file))?
+                        .into_iter()
+                        .map(|file| (host.clone(), tag.to_owned(), file)),
+                );
             }
         }
-        Ok(files)
     }
+    Ok(files)
+}
 
-    fn shipper_configs(&self) -> Result<Vec<(String, PathBuf)>> {
-        let shipper_of = |host: &toml::Value| {
-            let config = host.get("directories")?.get("config")?.as_str()?;
-            Some((
-                host.get("name")?.as_str()?.to_owned(),
-                Path::new(config).join("shipper.conf"),
-            ))
-        };
-        let found: Option<Vec<_>> = self.hosts()?.iter().map(shipper_of).collect();
-        found.context("a host lacks a name or a configuration directory")
-    }
+fn shipper_configs(cluster: &Cluster) -> Result<Vec<(String, PathBuf)>> {
+    let shipper_of = |host: &toml::Value| {
+        let config = host.get("directories")?.get("config")?.as_str()?;
+        Some((
+            host.get("name")?.as_str()?.to_owned(),
+            Path::new(config).join("shipper.conf"),
+        ))
+    };
+    let found: Option<Vec<_>> = hosts(cluster)?.iter().map(shipper_of).collect();
+    found.context("a host lacks a name or a configuration directory")
+}
 
-    /// Counts the complete, non-empty lines in the log files.
-    fn count_written_lines(&self) -> Result<LineCounts> {
-        let mut counts = LineCounts::new();
-        for (host, service, file) in self.shipped_files()? {
-            let text = fs::read(&file)?;
-            let complete_len = text
-                .iter()
-                .rposition(|byte| *byte == b'\n')
-                .map_or(0, |last| last + 1);
-            let lines = text[..complete_len]
-                .split(|byte| *byte == b'\n')
-                .filter(|line| !line.is_empty());
-            *counts.entry((host, service)).or_default() += lines.count() as u64;
-        }
-        counts.retain(|_, count| *count > 0);
-        Ok(counts)
+/// Counts the complete, non-empty lines in the log files.
+fn count_written_lines(cluster: &Cluster) -> Result<LineCounts> {
+    let mut counts = LineCounts::new();
+    for (host, service, file) in shipped_files(cluster)? {
+        let text = fs::read(&file)?;
+        let complete_len = text
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .map_or(0, |last| last + 1);
+        let lines = text[..complete_len]
+            .split(|byte| *byte == b'\n')
+            .filter(|line| !line.is_empty());
+        *counts.entry((host, service)).or_default() += lines.count() as u64;
     }
+    counts.retain(|_, count| *count > 0);
+    Ok(counts)
 }
 
 /// Expands a shipped path: the file and its rotated predecessor, or all matches of a `*.json` pattern.
@@ -215,9 +192,9 @@ fn expand_path(file: &Path) -> Result<Vec<PathBuf>> {
 
 /// With the cluster stopped, restarts only rsyslog and waits until the store has every line that was written.
 fn compare_line_counts(cluster: &Cluster, store: &RunningStore) -> Result<()> {
-    let written = cluster.count_written_lines()?;
+    let written = count_written_lines(cluster)?;
     let mut shippers = Vec::new();
-    for (_, config) in cluster.shipper_configs()? {
+    for (_, config) in shipper_configs(cluster)? {
         let mut command = Command::new("/usr/sbin/rsyslogd");
         command.args(["-n", "-i", "NONE", "-f"]).arg(config);
         shippers.push(KillOnDrop(command.spawn().context("cannot run rsyslogd")?));

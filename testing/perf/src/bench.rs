@@ -59,7 +59,7 @@ pub struct Options {
     #[arg(long, group = "against", conflicts_with_all = ["only", "transfers", "clients", "dir", "settings"])]
     cluster: bool,
     #[command(flatten)]
-    cluster_options: cluster::ClusterOptions,
+    pub cluster_options: cluster::ClusterOptions,
     /// Run only this workload or its budgets. May be repeated.
     #[arg(long, value_name = "WORKLOAD", conflicts_with = "peer")]
     only: Vec<String>,

@@ -30,7 +30,7 @@ pub struct ClusterOptions {
     batch_transfers: u64,
     /// Also time the operations of the REST API at the client.
     #[arg(long, requires = "cluster")]
-    operations: bool,
+    pub operations: bool,
     /// Also alternate with this machine's own TCP and write-back settings, and with PostgreSQL's defaults.
     #[arg(long, requires = "cluster")]
     defaults: bool,

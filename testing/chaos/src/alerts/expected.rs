@@ -57,12 +57,36 @@ pub fn expected_alerts(fault: Fault) -> &'static [&'static str] {
     }
 }
 
+/// The rendered alert rules, which a test in `topology` keeps up to date.
+const RULES: &str = include_str!("../../../../deploy/prometheus/alerts.yml");
+
+/// Whether a rule of the fault's alerts looks at other alerts, or at what was down earlier.
+pub(super) fn can_be_held_by_earlier_fault(fault: Fault) -> bool {
+    expected_alerts(fault).iter().any(|name| {
+        let rule = RULES
+            .split("- alert: ")
+            .find(|rule| rule.lines().next() == Some(name));
+        rule.is_none_or(|rule| rule.contains("ALERTS{alertname=~") || rule.contains(" offset "))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The rendered alert rules, which a test in `topology` keeps up to date.
-    const RULES: &str = include_str!("../../../../deploy/prometheus/alerts.yml");
+    #[test]
+    fn only_a_fault_whose_alerts_have_holds_waits_for_the_previous_one() {
+        let faults = [
+            Fault::WriterKill,
+            Fault::EtcdQuorum,
+            Fault::HostSilent,
+            Fault::ClockAhead,
+        ];
+        assert_eq!(
+            faults.map(can_be_held_by_earlier_fault),
+            [true, true, false, false]
+        );
+    }
 
     #[test]
     fn every_expected_alert_exists_and_waits_at_most_a_minute() {

@@ -7,10 +7,12 @@
 mod expected;
 mod idle;
 mod monitors;
+mod progress;
 mod results;
 mod run;
 
 pub use expected::expected_alerts;
 pub use idle::run_idle;
+pub use progress::Progress;
 pub use results::{Report, RoundResult};
 pub use run::{Options, run};

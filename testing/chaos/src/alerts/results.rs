@@ -2,6 +2,7 @@
 
 use super::expected_alerts;
 use crate::faults::Fault;
+use serde::{Deserialize, Serialize};
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ pub const ALERT_DEADLINE: Duration = Duration::from_secs(45);
 const DOWN_ALERT_DEADLINE: Duration = Duration::from_secs(85);
 
 /// An alert that fired during a round.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alert {
     pub name: String,
     pub severity: String,
@@ -35,7 +36,7 @@ impl Alert {
 }
 
 /// The result of one round.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RoundResult {
     pub fault: Fault,
     /// A description of the injected fault and its target.

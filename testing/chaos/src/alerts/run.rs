@@ -1,7 +1,7 @@
 //! Runs the rounds. Each injects a fault, waits for its alert, heals the cluster, and waits for all alerts to
 //! clear.
 
-use super::expected_alerts;
+use super::expected::{can_be_held_by_earlier_fault, expected_alerts};
 use super::monitors::{Monitors, ObservedAlert};
 use super::results::{ALERT_DEADLINE, Alert, Report, RoundResult};
 use crate::faults::{Fault, HostRoles};
@@ -48,6 +48,8 @@ pub struct Options {
     /// Reuse a healthy cluster that is running in the directory, and leave it running.
     pub keep_cluster: bool,
     pub faults: Vec<Fault>,
+    /// The rounds of an earlier run, whose faults are not injected again.
+    pub passed: Vec<RoundResult>,
     /// The seed for the load and for choosing each fault's target.
     pub seed: u64,
 }
@@ -57,9 +59,16 @@ pub struct Options {
 /// # Errors
 /// Fails if a cluster cannot be started.
 pub async fn run(options: &Options, mut on_report: impl FnMut(&Report) -> Result<()>) -> Result<Report> {
-    let mut report = Report::default();
+    let mut report = Report {
+        rounds: options.passed.clone(),
+        aborted: Vec::new(),
+    };
     let mut current = None;
     for (&fault, seed) in options.faults.iter().zip(options.seed..) {
+        if options.passed.iter().any(|round| round.fault == fault) {
+            println!("{fault} has already passed");
+            continue;
+        }
         let cluster = match current.take() {
             Some(cluster) => cluster,
             None => MonitoredCluster::new(options).await?,
@@ -91,6 +100,7 @@ struct MonitoredCluster {
     monitors: Monitors,
     recorder: Arc<Recorder>,
     clients: Clients,
+    started_at: Instant,
 }
 
 impl MonitoredCluster {
@@ -113,6 +123,7 @@ impl MonitoredCluster {
                 monitors,
                 recorder,
                 clients,
+                started_at: Instant::now(),
             }),
             Err(error) => {
                 block_in_place(|| cluster.down())?;
@@ -166,7 +177,11 @@ impl MonitoredCluster {
         if fault.can_move_the_primary() {
             self.cluster.end_sentinel_cooldown().await?;
         }
-        tokio::time::sleep(SUPPRESSION_PERIOD).await;
+        let since = match can_be_held_by_earlier_fault(fault) {
+            true => Instant::now(),
+            false => self.started_at,
+        };
+        tokio::time::sleep(SUPPRESSION_PERIOD.saturating_sub(since.elapsed())).await;
         let preexisting = self.wait_for_expected_alerts_to_clear(fault).await;
         let status = block_in_place(|| nemesis.status())?;
         let roles = HostRoles::from_status(nemesis.local(), &status)?;

@@ -237,7 +237,13 @@ fn run_alerts(options: AlertsOptions) -> Result<()> {
         .seed
         .map_or_else(|| random_seed().map(|seed| seed % 1_000_000_000), Ok)?;
     println!("seed {seed}");
+    let folder = options.out.parent().unwrap_or(&options.out);
+    let progress = alerts::Progress::of(&[&options.binary, "/proc/self/exe".as_ref()], folder)?;
+    let mut passed = progress.load();
+    // A fault that is asked for by name runs again.
+    passed.retain(|round| !options.faults.contains(&round.fault));
     let test_options = alerts::Options {
+        passed,
         binary: options.binary,
         directory: options.dir,
         keep_cluster: options.keep,
@@ -248,9 +254,15 @@ fn run_alerts(options: AlertsOptions) -> Result<()> {
         seed,
     };
     let runtime = tokio::runtime::Runtime::new()?;
-    let write_report = |report: &alerts::Report| Ok(std::fs::write(&options.out, report.to_markdown())?);
+    let write_report = |report: &alerts::Report| {
+        progress.save(&report.rounds)?;
+        Ok(std::fs::write(&options.out, report.to_markdown())?)
+    };
     let report = runtime.block_on(alerts::run(&test_options, write_report))?;
     println!("\n{}", report.to_markdown());
+    if report.failure_count() == 0 && report.rounds.len() == Fault::ALL.len() {
+        progress.clear();
+    }
     match report.failure_count() {
         0 => Ok(()),
         failures => bail!("{failures} faults did not produce the expected alerts (seed {seed})"),

@@ -23,7 +23,7 @@ pub enum Expectation {
 macro_rules! faults {
     ($($name:ident $text:literal $expect:ident $what:literal;)*) => {
         /// A fault. `writer`, `primary` and similar terms refer to the holder of that role at injection time.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
         pub enum Fault {
             $(#[doc = $what] $name,)*
         }

@@ -147,7 +147,7 @@ enum Task {
     Screenshots(screenshots::Options),
     /// Build the manual into a searchable site in `target/book/site`.
     Book,
-    /// Build the installable packages into `target/packages`.
+    /// Build the files of a release into `target/packages`.
     Package(package::Options),
 }
 

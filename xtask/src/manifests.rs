@@ -1,11 +1,11 @@
-//! Lints the Helm chart and the Ansible playbook, and validates Kubernetes objects against the published schemas.
+//! Lints the Helm chart, the Ansible playbook and the GitHub workflows, and validates Kubernetes objects against the published schemas.
 
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
 use tooling::binary;
 use tooling::process::{capture, run, workspace_root};
-use tooling::python;
+use tooling::{conda, python};
 
 /// The output of `shanraq cluster render`. It excludes the KEDA and vertical autoscaler objects, which the
 /// end-to-end test checks against the real controllers.
@@ -25,6 +25,18 @@ const KUBERNETES_VERSIONS: [&str; 2] = ["1.30", "1.34"];
 pub fn check() -> Result<()> {
     validate(&workspace_root().join(MANIFEST_FILE))?;
     lint_playbook()
+}
+
+pub fn lint_workflows() -> Result<()> {
+    let programs = conda::ACTIONLINT
+        .bin_directory()?
+        .context("micromamba is required to install actionlint")?;
+    let mut lint = Command::new(programs.join("actionlint"));
+    // Without arguments, it would need the checkout's `.git`.
+    for entry in std::fs::read_dir(workspace_root().join(".github/workflows"))? {
+        lint.arg(entry?.path());
+    }
+    run(&mut lint)
 }
 
 pub fn check_helm_chart() -> Result<()> {

@@ -78,6 +78,8 @@ pub enum Step {
     Manifests,
     /// Lint the Helm chart, and validate its objects.
     Chart,
+    /// Lint the GitHub workflows.
+    Workflows,
     /// Generate the software bill of materials and check that it is complete.
     Sbom,
 }
@@ -171,6 +173,7 @@ impl Step {
             Self::Dashboards => (INTEGRATION, Lane::Background, TOOLS, 60),
             Self::Manifests => (INTEGRATION, Lane::Background, TOOLS, 60),
             Self::Chart => (INTEGRATION, Lane::Background, BUILD_AND_TOOLS, 40),
+            Self::Workflows => (INTEGRATION, Lane::Background, TOOLS, 20),
             Self::Sbom => (INTEGRATION, Lane::Background, NOTHING, 400),
         };
         Plan {
@@ -186,6 +189,7 @@ impl Step {
         let tool = match self {
             Self::Vault => "Vault",
             Self::NewerPostgres => "a newer PostgreSQL",
+            Self::Workflows => "actionlint",
             Self::Chart if find_program("helm").is_none() => "Helm",
             _ => return None,
         };
@@ -213,6 +217,7 @@ impl Step {
             Self::Doctests => scope.targets.run_doctests(),
             Self::Failover => campaigns::failover(),
             Self::Chart => manifests::check_helm_chart(),
+            Self::Workflows => manifests::lint_workflows(),
             Self::RegionFailover => {
                 let arguments = ["--faults", "home-kill", "--local-failover", "no", "--edges", "0"];
                 let options = LayoutOptions {

@@ -142,7 +142,7 @@ impl Checks {
 
 /// Returns a `PATH` with Python, Go and Node.js. The machine's own are used if they are new enough.
 /// `launchers` is a new directory for the programs that have no suitable directory of their own.
-fn provide_toolchains(launchers: &Path) -> Result<OsString> {
+pub fn provide_toolchains(launchers: &Path) -> Result<OsString> {
     // This also installs Python itself.
     let pinned_tools = python::CLIENTS.ensure_installed()?;
     fs::create_dir_all(launchers)?;

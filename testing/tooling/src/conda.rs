@@ -46,6 +46,12 @@ pub const LOG_STORE: Package = Package {
     spec: "opensearch=3.5.0",
 };
 
+/// The linter of GitHub workflows.
+pub const ACTIONLINT: Package = Package {
+    folder: "actionlint",
+    spec: "actionlint=1.7.12",
+};
+
 /// The generator of the manual's site.
 pub const MDBOOK: Package = Package {
     folder: "mdbook",

@@ -44,7 +44,7 @@ pub enum Suite {
     Soak,
     /// Run the cluster tests that the merge gate leaves out.
     Clusters,
-    /// Install, upgrade and remove the Debian package and the container image.
+    /// Build the files of a release, and install and run them.
     Packages,
     /// Upgrade a cluster under load from the last release.
     Upgrade,
@@ -120,7 +120,7 @@ impl Suite {
             Self::Scale | Self::GuidedFuzz | Self::Aging | Self::Soak | Self::Upgrade | Self::Campaign | Self::Shards
             | Self::IdleAlerts | Self::Alerts | Self::Overload | Self::Regions | Self::RegionsTls | Self::RegionsLink => &[CHAOS],
             Self::Schemathesis | Self::Keycloak | Self::Systemd | Self::Logs => &[E2E],
-            Self::Packages => &[E2E, Under(&["packaging/", "README.md", "LICENSE", "NOTICE"])],
+            Self::Packages => &[E2E, Under(&["packaging/", "clients/", "deploy/helm/", "README.md", "LICENSE", "NOTICE"])],
             Self::Hosts => &[CHAOS, HOSTS, Under(&["docs/how-to/rotate-secrets.md", "docs/how-to/change-hosts.md",
                 "docs/how-to/upgrade-postgresql.md"])],
             Self::HostRegions => &[CHAOS, HOSTS, Under(&["docs/how-to/run-two-regions.md", "docs/how-to/upgrade-postgresql.md",

@@ -1,9 +1,8 @@
 //! Builds the Debian package with debhelper from `packaging/debian`, including its version and generated
 //! documentation.
 
-use super::{Commit, packages_directory};
-use crate::supply_chain::{self, SbomOptions};
-use anyhow::{Context, Result};
+use super::{Commit, packages_directory, release_of};
+use anyhow::Result;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,7 +12,7 @@ use tooling::process::{apt_install, capture, find_program, run, workspace_root};
 const SHELLS: &[(&str, &str)] = &[("bash", "shanraq"), ("zsh", "_shanraq"), ("fish", "shanraq.fish")];
 
 /// Packages the binary with the given Debian revision, and returns the package's path.
-pub fn build(shanraq: &Path, revision: &str) -> Result<PathBuf> {
+pub fn build(shanraq: &Path, sbom: &Path, revision: &str) -> Result<PathBuf> {
     if find_program("dh").is_none() || find_program("dpkg-buildpackage").is_none() {
         apt_install(&["debhelper", "dpkg-dev"])?;
     }
@@ -30,13 +29,9 @@ pub fn build(shanraq: &Path, revision: &str) -> Result<PathBuf> {
     fs::copy(shanraq, staging.join("shanraq"))?;
     fs::copy(packaging.join("shanraq.toml"), staging.join("shanraq.toml"))?;
     fs::copy(workspace_root().join("NOTICE"), staging.join("NOTICE"))?;
+    fs::copy(sbom, staging.join("shanraq.cdx.json"))?;
     generate_docs(shanraq, &staging)?;
-    let output = capture(Command::new(shanraq).arg("--version"))?;
-    let version = output
-        .split_whitespace()
-        .nth(1)
-        .context("`shanraq --version` printed no release number")?;
-    let version = format!("{version}-{revision}");
+    let version = format!("{}-{revision}", release_of(shanraq)?);
     let commit = Commit::head()?;
     fs::write(staging.join("debian/changelog"), changelog(&version, &commit))?;
     run(Command::new("dpkg-buildpackage")
@@ -55,7 +50,7 @@ pub fn build(shanraq: &Path, revision: &str) -> Result<PathBuf> {
     Ok(package)
 }
 
-/// Generates the manual pages, shell completions and SBOM.
+/// Generates the manual pages and shell completions.
 fn generate_docs(shanraq: &Path, staging: &Path) -> Result<()> {
     run(Command::new(shanraq).arg("man").arg(staging.join("man")))?;
     let completions = staging.join("completions");
@@ -64,9 +59,7 @@ fn generate_docs(shanraq: &Path, staging: &Path) -> Result<()> {
         let script = capture(Command::new(shanraq).args(["completion", shell]))?;
         fs::write(completions.join(file), script)?;
     }
-    supply_chain::sbom(&SbomOptions {
-        out: Some(staging.join("shanraq.cdx.json")),
-    })
+    Ok(())
 }
 
 /// The Debian changelog, which also sets the package version.

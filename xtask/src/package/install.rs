@@ -4,7 +4,7 @@
 use super::packages_directory;
 use anyhow::Result;
 use e2e::guide;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::node::Node;
 use tooling::process::{cargo, run, target_folder, workspace_root};
@@ -27,13 +27,18 @@ pub fn install_and_test() -> Result<PathBuf> {
     ]);
     run(install.arg(&prefix).arg("--target-dir").arg(target_folder()))?;
     let shanraq = prefix.join("bin/shanraq");
-    let data = tempfile::tempdir()?;
-    run(Command::new(&shanraq)
-        .args(["up", "--once", "--dir"])
-        .arg(data.path().join("data")))?;
-    let node = Node::start_demo(&shanraq)?;
-    guide::run_readme(&mut Command::new("bash"), &node.address)?;
-    node.stop()?;
+    run_quick_start(&shanraq)?;
     println!("{}", shanraq.display());
     Ok(shanraq)
+}
+
+/// Runs the README's commands with this binary, outside the checkout.
+pub fn run_quick_start(shanraq: &Path) -> Result<()> {
+    let place = tempfile::tempdir()?;
+    run(Command::new(shanraq)
+        .args(["up", "--once"])
+        .current_dir(place.path()))?;
+    let node = Node::start_demo(shanraq)?;
+    guide::run_readme(Command::new("bash").current_dir(place.path()), &node.address)?;
+    node.stop()
 }

@@ -1,8 +1,8 @@
 //! Signs a release: writes the checksums of its files and signs that list with `ssh-keygen`, which every user
 //! already has.
 
-use super::packages_directory;
-use anyhow::{Context, Result, ensure};
+use super::{list_packages, packages_directory};
+use anyhow::{Context, Result};
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
@@ -12,23 +12,30 @@ const CHECKSUMS_FILE: &str = "SHA256SUMS";
 /// The signature namespace, which prevents a signature made for another purpose from being accepted.
 const SIGNATURE_NAMESPACE: &str = "shanraq-release";
 
-/// Writes the checksums of all packages and signs them with an SSH key.
-pub fn sign(key: &Path) -> Result<()> {
-    let mut names = Vec::new();
-    for entry in fs::read_dir(packages_directory())? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        if name.starts_with("shanraq_") {
-            names.push(name);
-        }
+/// Removes the checksums and the signature of an earlier run.
+pub fn remove() -> Result<()> {
+    let checksums = packages_directory().join(CHECKSUMS_FILE);
+    for file in [checksums.with_extension("sig"), checksums]
+        .iter()
+        .filter(|file| file.exists())
+    {
+        fs::remove_file(file)?;
     }
-    ensure!(!names.is_empty(), "there is no package to sign");
-    names.sort();
-    let mut sha256sum = Command::new("sha256sum");
-    fs::write(
-        packages_directory().join(CHECKSUMS_FILE),
-        capture(sha256sum.args(&names).current_dir(packages_directory()))?,
+    Ok(())
+}
+
+pub fn write_checksums() -> Result<()> {
+    let checksums = capture(
+        Command::new("sha256sum")
+            .args(list_packages()?)
+            .current_dir(packages_directory()),
     )?;
-    let _ = fs::remove_file(packages_directory().join(CHECKSUMS_FILE).with_extension("sig"));
+    print!("{checksums}");
+    Ok(fs::write(packages_directory().join(CHECKSUMS_FILE), checksums)?)
+}
+
+/// Signs the checksums with an SSH key.
+pub fn sign(key: &Path) -> Result<()> {
     let mut sign = Command::new("ssh-keygen");
     sign.args(["-Y", "sign", "-q", "-n", SIGNATURE_NAMESPACE, "-f"])
         .arg(key);

@@ -55,6 +55,7 @@ impl Step {
             Self::Libraries => &[BuildSettings, API, E2E, LIBRARIES],
             Self::Clients => &[BuildSettings, API, E2E, Under(&["testing/e2e/clients/"])],
             Self::Dashboards => &[Under(&["deploy/", "testing/e2e/python/"])],
+            Self::Workflows => &[Under(&[".github/"])],
             Self::Manifests => &[Under(&["deploy/"])],
             Self::Chart => &[BuildSettings, Under(&["deploy/", "crates/deployment/", "crates/shanraq/src/",
                 "testing/e2e/deployment-forms/", "docs/reference/deployment-forms.md"])],
@@ -78,6 +79,7 @@ impl Step {
             | Self::Crates
             | Self::Dashboards
             | Self::Manifests
+            | Self::Workflows
             | Self::Sbom
             | Self::Doctests => Ok(()),
             Self::Test => targets.build_tests(),

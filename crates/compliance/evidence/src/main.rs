@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 /// Verify a Shanraq export, proof or receipt offline
 #[derive(Parser)]
-#[command(name = "shanraq-verify", version)]
+#[command(name = "shanraq-verify", version = metrics::RELEASE)]
 struct Cli {
     #[command(flatten)]
     arguments: evidence::command::Arguments,

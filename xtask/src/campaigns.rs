@@ -129,7 +129,7 @@ pub struct UpdateOptions {
     /// Upgrade from this `shanraq` instead of a commit's.
     #[arg(long, value_name = "FILE", value_parser = binary::parse_path, conflicts_with = "from")]
     pub old: Option<PathBuf>,
-    /// Skip the second cluster, with TLS and every control on, which needs release 0.3.0 or later.
+    /// Skip the second cluster, with TLS and every control on, which needs release 0.4.0 or later.
     #[arg(long)]
     pub plain_only: bool,
     /// Seed for the load. Default: random, and printed.

@@ -240,7 +240,7 @@ impl FullDiskTest {
             found => return found,
         };
         // The CI log must show whether a block is waiting for space, or the index for a block.
-        let status = http::send(&self.node.address, "GET", "/v1/status", "").await;
+        let status = http::send(&self.node.address, "GET", "/status", "").await;
         let metrics = http::send(&self.node.address, "GET", "/metrics", "").await;
         let metrics = metrics.map(|metrics| metrics.body).unwrap_or_default();
         Err(error.context(format!("node status: {status:?}\n{metrics}")))

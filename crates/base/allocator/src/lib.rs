@@ -27,8 +27,9 @@ pub fn connect_to_budget() {
     .install();
 }
 
+/// Returns freed memory to the kernel at once, instead of a second later. That costs about a tenth more CPU time.
 #[allow(unsafe_code)]
-fn set_eager_release(is_eager: bool) {
+pub fn set_eager_release(is_eager: bool) {
     const PAGE_KIB: c_long = 4;
     static CONFIGURED_DELAY: OnceLock<c_long> = OnceLock::new();
     // SAFETY: Options are atomic integers, which mimalloc reads whenever it needs them. For `mi_collect`, see `release`.

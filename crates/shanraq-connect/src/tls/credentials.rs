@@ -44,6 +44,7 @@ struct TlsConfigs {
     client_http2: [Arc<ClientConfig>; 2],
     verifier: Arc<WebPkiServerVerifier>,
     /// `None` if the process has no certificate of its own.
+    #[cfg_attr(not(feature = "listener"), expect(dead_code))]
     server: Option<[Arc<ServerConfig>; 3]>,
     own_certificate: Option<Arc<CertifiedKey>>,
 }
@@ -192,6 +193,7 @@ impl Credentials {
     }
 
     /// The current server configuration, or `None` if the process has no certificate of its own.
+    #[cfg(feature = "listener")]
     pub(super) fn server_config(&self, policy: ClientAuthPolicy) -> Option<Arc<ServerConfig>> {
         let current = self.reload_state.current.load();
         current
@@ -201,6 +203,7 @@ impl Credentials {
     }
 
     /// Whether the process's own certificate is valid for `host`.
+    #[cfg(feature = "listener")]
     pub(super) fn is_valid_for(&self, host: &str) -> bool {
         let current = self.reload_state.current.load();
         let own_certificate = current

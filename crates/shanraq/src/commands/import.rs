@@ -111,6 +111,8 @@ impl ImportArgs {
 
 /// Runs the command. Returns false if anything was refused or the import stopped at suspected duplicates.
 pub fn run(args: &ImportArgs) -> Result<bool> {
+    // Otherwise the buffers that each pass frees would double the peak.
+    allocator::set_eager_release(true);
     let mut mapping = Mapping::read(&args.mapping)?;
     let mut ledger = GrpcPort::new(args.remote.connect()?);
     if let Some(zone) = super::time_zone::resolve(&args.remote, Some(&mapping)) {

@@ -96,7 +96,7 @@ struct UpdateOptions {
     /// The `shanraq` binary to upgrade to.
     #[arg(long)]
     new: PathBuf,
-    /// Skip the second cluster, with TLS and every control on, which needs release 0.3.0 or later.
+    /// Skip the second cluster, with TLS and every control on, which needs release 0.4.0 or later.
     #[arg(long)]
     plain_only: bool,
     /// Directory for the first cluster. The user `postgres` must be able to access it.

@@ -73,7 +73,7 @@ enum Task {
     },
     /// Run the long suites that have not yet passed with this code, or show their status. Requires root.
     Nightly(nightly::Options),
-    /// Benchmark a whole cluster, or compare a node with its budgets or with a PostgreSQL ledger.
+    /// Write the benchmarks page, measure a whole cluster, or compare a node with its budgets or with a PostgreSQL ledger.
     Bench(bench::Options),
     /// Build the `dist` profile with link-time and profile-guided optimization, and print the path of the binary.
     Dist(dist::Options),
@@ -99,7 +99,7 @@ enum Task {
     Update(campaigns::UpdateOptions),
     /// Compare performance with an earlier commit in alternating runs, and report the noise.
     Compare(compare::CompareOptions),
-    /// Take every cluster measurement of docs/reference/benchmarks.md. Takes hours.
+    /// Take the long measurements of a cluster: its operations, catching up and failover times. Takes hours.
     Measure(measure::Options),
     /// Measure how long a standby takes to catch up on 5 million transfers.
     CatchUp,

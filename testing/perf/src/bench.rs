@@ -7,7 +7,7 @@
 
 use crate::peer::{self, ACCOUNT_COUNT, Measurement, PeerLoad, measurement_from_report};
 use crate::postgres::{self, DURABILITY_SETTINGS, tuned_settings};
-use crate::{budget, cluster, replicated};
+use crate::{budget, cluster, page, replicated};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use serde_json::{Value, json};
@@ -60,6 +60,11 @@ pub struct Options {
     cluster: bool,
     #[command(flatten)]
     pub cluster_options: cluster::ClusterOptions,
+    /// Take every generated figure of docs/reference/benchmarks.md in one run, and write the page. Requires root.
+    #[arg(long, group = "against", conflicts_with_all = ["only", "transfers", "clients", "seed", "settings", "json"])]
+    page: bool,
+    #[command(flatten)]
+    page_options: page::PageOptions,
     /// Run only this workload or its budgets. May be repeated.
     #[arg(long, value_name = "WORKLOAD", conflicts_with = "peer")]
     only: Vec<String>,
@@ -152,6 +157,7 @@ pub fn run(options: &Options) -> Result<()> {
     );
     match options.peer {
         Some(Peer::Postgres) => compare_with_postgres(options, folder.path(), &machine),
+        None if options.page => page::run(&options.page_options, folder.path(), &machine),
         None if options.replicated => replicated::run(options, folder.path(), &machine),
         None => {
             if !options.json {

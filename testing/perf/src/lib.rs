@@ -6,6 +6,7 @@ mod cluster;
 pub mod compare;
 pub mod dist;
 pub mod measure;
+mod page;
 mod peer;
 mod postgres;
 mod replicated;

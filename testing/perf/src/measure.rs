@@ -1,4 +1,4 @@
-//! `cargo xtask measure`: runs all the cluster measurements in `docs/reference/benchmarks.md` in sequence.
+//! `cargo xtask measure`: runs the long cluster measurements in sequence.
 //! Also implements the standby catch-up benchmark.
 //!
 //! Each part is an ordinary command whose output is saved in its own file. A failing part does not stop the

@@ -85,6 +85,16 @@ fn euros_paid(node: &Node) -> u64 {
         / 100
 }
 
+/// The peak resident memory of a process, without its code. Returns `None` once the process has ended.
+fn peak_data_mib(process_id: u32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{process_id}/status")).ok()?;
+    let kibibytes = |name: &str| {
+        let value = status.split_whitespace().skip_while(|it| *it != name).nth(1)?;
+        value.parse::<u64>().ok()
+    };
+    Some(kibibytes("VmHWM:")?.saturating_sub(kibibytes("RssFile:")?) >> 10)
+}
+
 fn summaries(output: &CommandOutput) -> Value {
     serde_json::from_str(&output.stdout).unwrap_or_else(|_| panic!("{output:#?}"))
 }
@@ -298,4 +308,22 @@ fn the_number_of_a_lost_account_is_not_given_to_another_before_the_replay() {
     assert_eq!(assign().1["code"], "API-0075");
     node.run_ok(&format!("transfer replay {list}"));
     assert_eq!(assign().0, 409);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn an_import_of_100_000_payments_needs_at_most_32_mib() {
+    let (fixture, node) = (ImportFixture::new(), Node::temporary());
+    fixture.write_payments("a", 1..=100_000);
+    let mut command = fixture.import_command(&node, "--mapping warn.toml a.csv");
+    let mut import = command.stdout(Stdio::null()).spawn().unwrap();
+    let mut peak_mib = 0;
+    eventually(|| {
+        let sample = peak_data_mib(import.id());
+        peak_mib = sample.unwrap_or(peak_mib);
+        sample.is_none()
+    });
+    assert!(import.wait().unwrap().success());
+    assert_eq!(euros_paid(&node), (1..=100_000).sum::<u64>());
+    assert!((1..=32).contains(&peak_mib), "{peak_mib} MiB");
 }

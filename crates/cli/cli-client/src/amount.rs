@@ -88,7 +88,8 @@ impl AmountArg {
         }
     }
 
-    /// Converts to minor units. A plain integer does not need the ledger's description.
+    /// Converts to minor units. A plain integer does not need the ledger's description. The caller adds the
+    /// name of its flag to an error.
     pub fn to_minor(&self, ledger: u32, description: Option<&LedgerDescription>) -> Result<u128> {
         let (digits, decimals) = match *self {
             Self::Minor(minor) => return Ok(minor),
@@ -96,7 +97,7 @@ impl AmountArg {
         };
         let Some(description) = description else {
             bail!(
-                "--amount: the number of decimals of ledger {ledger} is not set; use minor units (1250 for 12.50), or set it first: \
+                "the number of decimals of ledger {ledger} is not set; use minor units (1250 for 12.50), or set it first: \
                                  shanraq ledger describe --ledger {ledger} --currency EUR"
             );
         };
@@ -104,22 +105,22 @@ impl AmountArg {
         if let Some(given) = self.currency() {
             ensure!(
                 given == currency.as_str(),
-                "--amount: the currency of ledger {ledger} is {currency}, not {given}"
+                "the currency of ledger {ledger} is {currency}, not {given}"
             );
             ensure!(
                 decimals <= scale,
-                "--amount: {currency} has {scale} decimals, not {decimals}"
+                "{currency} has {scale} decimals, not {decimals}"
             );
             return (decimals..scale)
                 .try_fold(digits, |minor, _| minor.checked_mul(10))
-                .context("--amount: the value is above the largest amount, 2^128 - 1 minor units");
+                .context("the value is above the largest amount, 2^128 - 1 minor units");
         }
         if scale == 0 {
-            bail!("--amount: ledger {ledger} {currency} has no decimals; use a whole number");
+            bail!("ledger {ledger} {currency} has no decimals; use a whole number");
         }
         if decimals != scale {
             bail!(
-                "--amount: ledger {ledger} {currency} has {scale} decimals, not {decimals}; write all of them, as in 1.{:0>scale$}, or use minor \
+                "ledger {ledger} {currency} has {scale} decimals, not {decimals}; write all of them, as in 1.{:0>scale$}, or use minor \
                                  units",
                 ""
             );

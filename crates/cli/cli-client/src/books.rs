@@ -4,7 +4,7 @@ use crate::admin_client::AdminClient;
 use crate::amount::AmountArg;
 use crate::grpc::RemoteArgs;
 use crate::response::Response;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use api_types::accounts::{
     AccountDescription, AccountPage, AccountsDescribed, BalanceSeries, DescribeAccount, DescribeAccounts,
     SearchAccounts, StoredAccount,
@@ -327,6 +327,6 @@ impl BooksClient {
             scale: it.scale.into(),
             ..LedgerDescription::default()
         });
-        amount.to_minor(ledger, description.as_ref())
+        amount.to_minor(ledger, description.as_ref()).context("--amount")
     }
 }

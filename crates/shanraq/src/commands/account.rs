@@ -182,9 +182,7 @@ pub(super) fn minor_units(
         .ledger;
     let descriptions = remote.connect()?.ledger_descriptions()?;
     let minor = amount.to_minor(ledger, descriptions.get(&ledger));
-    minor
-        .map(MinorUnits)
-        .map_err(|error| anyhow::anyhow!(format!("{error:#}").replacen("--amount", flag, 1)))
+    minor.map(MinorUnits).with_context(|| flag.to_owned())
 }
 
 /// Runs the command. Returns false if the ledger rejected the request or an account was not found.

@@ -504,7 +504,9 @@ impl CreateTransferArgs {
             }
             ledger => ledger,
         };
-        amount.to_minor(ledger, remote.ledger_descriptions()?.get(&ledger))
+        amount
+            .to_minor(ledger, remote.ledger_descriptions()?.get(&ledger))
+            .context("--amount")
     }
 
     fn to_transfer(

@@ -68,8 +68,12 @@ impl ListArgs {
             if let AmountArg::Minor(minor) = amount {
                 return Ok(*minor);
             }
-            let ledger = ledger.context("--amount: add the currency, as in 12.50EUR, or give --ledger")?;
+            let ledger = ledger.context("add the currency, as in 12.50EUR, or give --ledger")?;
             amount.to_minor(ledger, remote.connect()?.ledger_descriptions()?.get(&ledger))
+        };
+        let limit = |amount: Option<&AmountArg>, flag: &'static str| {
+            let flag = if self.amount.is_some() { "--amount" } else { flag };
+            amount.map(minor).transpose().context(flag)
         };
         let time = |time: Option<TimeArg>, bound: DayBound| {
             self.on
@@ -83,8 +87,8 @@ impl ListArgs {
             ledger,
             timestamp_min: time(self.from, DayBound::Start)?.map(Uint64),
             timestamp_max: time(self.to, DayBound::End)?.map(Uint64),
-            amount_min: smallest.map(minor).transpose()?.map(MinorUnits),
-            amount_max: largest.map(minor).transpose()?.map(MinorUnits),
+            amount_min: limit(smallest, "--amount-min")?.map(MinorUnits),
+            amount_max: limit(largest, "--amount-max")?.map(MinorUnits),
             state: self.state.clone(),
             ..QueryPayments::default()
         })

@@ -50,6 +50,22 @@ fn an_integer_is_minor_units_and_a_decimal_is_currency_units() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
+fn a_wrong_amount_is_reported_with_its_own_flag_only() {
+    let node = euro_node();
+    for (command, flag) in [
+        (CREATE, "--amount"),
+        ("approval rule set --ledger 978", "--above"),
+        ("limit set --account 1", "--daily-amount"),
+        ("transfer list --ledger 978", "--amount-max"),
+    ] {
+        let expected = format!("shanraq: {flag}: ledger 978 EUR has 2 decimals");
+        node.run(&format!("{command} {flag} 12.5"))
+            .assert_fails(1, &[&expected]);
+    }
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
 fn a_decimal_amount_needs_a_described_ledger() {
     let node = Node::temporary();
     node.run_ok("account create --id 1 --ledger 7 --code 1");

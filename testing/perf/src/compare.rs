@@ -21,6 +21,9 @@ const THROUGHPUT: &str = "transfers_per_second";
 const SERVER_CPU: &str = "cpu_seconds_per_million";
 const INSTRUCTIONS: &str = "instructions_per_transfer";
 
+/// How many times a scenario's rounds may run.
+const SERIES_MAX: u32 = 4;
+
 /// One load, and the figures of its report that are compared. Only throughput can fail the comparison.
 struct Scenario {
     name: &'static str,
@@ -28,6 +31,13 @@ struct Scenario {
     arguments: &'static str,
     figures: &'static [&'static str],
     is_default: bool,
+}
+
+impl Scenario {
+    /// Whether a low throughput fails the comparison.
+    fn is_checked(&self) -> bool {
+        self.figures.contains(&THROUGHPUT) && self.name != ALL_CONTROLS
+    }
 }
 
 #[rustfmt::skip]
@@ -69,7 +79,8 @@ pub struct CompareOptions {
     /// Compare with this `shanraq` instead of a commit's.
     #[arg(long, value_name = "FILE", value_parser = binary::parse_path, conflicts_with = "from")]
     baseline: Option<PathBuf>,
-    /// How many times each version runs each scenario. The versions alternate.
+    /// How many times each version runs each scenario. The versions alternate. While noise hides whether throughput
+    /// reaches the minimum, the rounds are repeated, up to four times in all.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// Minimum acceptable median ratio of new to old throughput.
@@ -92,27 +103,16 @@ pub fn compare(options: &CompareOptions) -> Result<()> {
         false => options.only.iter().any(|name| name == it.name),
     };
     println!(
-        "{:<14} {:<24} {:>10} {:>10}  ratio (range), noise",
+        "{:<14} {:<24} {:>10} {:>10}  ratio (range), noise, rounds",
         "scenario", "figure", "before", "now"
     );
     let mut too_slow = Vec::new();
     for scenario in SCENARIOS.iter().filter(is_selected) {
-        let runs = alternate(options.rounds, &[&old, &new], |server| {
-            measure(scenario, &new, server, &options.dir)
-        })?;
+        let reports = measure_until_decided(scenario, &old, &new, options)?;
         for &figure in scenario.figures {
-            let value = |report: &Value| {
-                report[figure]
-                    .as_f64()
-                    .with_context(|| format!("no {figure} in {report}"))
-            };
-            let values = runs[0]
-                .iter()
-                .zip(&runs[1])
-                .map(|(old, new)| Ok((value(old)?, value(new)?)));
-            let summary = Summary::new(&values.collect::<Result<Vec<_>>>()?);
-            println!("{:<14} {figure:<24} {summary}", scenario.name);
-            if figure == THROUGHPUT && scenario.name != ALL_CONTROLS && summary.ratio < options.at_least {
+            let summary = Summary::new(&values_of(&reports, figure)?);
+            println!("{:<14} {figure:<24} {summary}, {}", scenario.name, reports.len());
+            if figure == THROUGHPUT && scenario.is_checked() && summary.ratio < options.at_least {
                 let is_clear = summary.ratio_max < options.at_least;
                 let certainty = if is_clear {
                     "in every round"
@@ -130,6 +130,45 @@ pub fn compare(options: &CompareOptions) -> Result<()> {
         too_slow.join(", ")
     );
     Ok(())
+}
+
+/// Returns the old and the new version's report of each round.
+fn measure_until_decided(
+    scenario: &Scenario,
+    old: &Path,
+    new: &Path,
+    options: &CompareOptions,
+) -> Result<Vec<(Value, Value)>> {
+    let mut reports = Vec::new();
+    for _ in 0..SERIES_MAX {
+        let runs = alternate(options.rounds, &[old, new], |server| {
+            measure(scenario, new, server, &options.dir)
+        })?;
+        reports.extend(runs[0].iter().cloned().zip(runs[1].iter().cloned()));
+        if !scenario.is_checked() || is_decided(&values_of(&reports, THROUGHPUT)?, options.at_least) {
+            break;
+        }
+    }
+    Ok(reports)
+}
+
+fn values_of(reports: &[(Value, Value)], figure: &str) -> Result<Vec<(f64, f64)>> {
+    let value = |report: &Value| {
+        report[figure]
+            .as_f64()
+            .with_context(|| format!("no {figure} in {report}"))
+    };
+    reports
+        .iter()
+        .map(|(old, new)| Ok((value(old)?, value(new)?)))
+        .collect()
+}
+
+/// A sign test: whether the rounds fall on one side of the minimum by two standard deviations more than chance would have it.
+fn is_decided(pairs: &[(f64, f64)], at_least: f64) -> bool {
+    let below = pairs.iter().filter(|(old, new)| new / old < at_least).count();
+    let above = pairs.len() - below;
+    above.abs_diff(below).pow(2) >= 4 * pairs.len()
 }
 
 fn measure(scenario: &Scenario, current: &Path, server: &Path, parent: &Path) -> Result<Value> {
@@ -222,6 +261,21 @@ impl fmt::Display for Summary {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_narrow_majority_of_rounds_decides_neither_a_pass_nor_a_failure() {
+        for (fast, slow, expected) in [
+            (7, 1, true),
+            (1, 7, true),
+            (6, 2, false),
+            (2, 6, false),
+            (12, 4, true),
+            (1, 0, false),
+        ] {
+            let pairs = [vec![(100.0, 96.0); fast], vec![(100.0, 94.0); slow]].concat();
+            assert_eq!(is_decided(&pairs, 0.95), expected, "{fast} against {slow}");
+        }
+    }
 
     #[test]
     fn a_summary_has_the_median_ratio_its_range_and_the_old_versions_own_variation() {

@@ -53,7 +53,7 @@ fn an_integer_is_minor_units_and_a_decimal_is_currency_units() {
 fn a_wrong_amount_is_reported_with_its_own_flag_only() {
     let node = euro_node();
     for (command, flag) in [
-        (CREATE, "--amount"),
+        (format!("{CREATE} --id 9").as_str(), "--amount"),
         ("approval rule set --ledger 978", "--above"),
         ("limit set --account 1", "--daily-amount"),
         ("transfer list --ledger 978", "--amount-max"),

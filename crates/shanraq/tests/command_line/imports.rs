@@ -3,6 +3,7 @@
 
 use crate::command_line::backups::ArchiveFixture;
 use crate::command_line::login::node_with_authentication;
+use crate::resources::status_kibibytes;
 use harness::binary::{CommandOutput, shanraq};
 use harness::node::Node;
 use harness::wait::eventually;
@@ -88,10 +89,7 @@ fn euros_paid(node: &Node) -> u64 {
 /// The peak resident memory of a process, without its code. Returns `None` once the process has ended.
 fn peak_data_mib(process_id: u32) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{process_id}/status")).ok()?;
-    let kibibytes = |name: &str| {
-        let value = status.split_whitespace().skip_while(|it| *it != name).nth(1)?;
-        value.parse::<u64>().ok()
-    };
+    let kibibytes = |name: &str| status_kibibytes(&status, name);
     Some(kibibytes("VmHWM:")?.saturating_sub(kibibytes("RssFile:")?) >> 10)
 }
 

@@ -31,6 +31,8 @@ pub struct Archiver {
     refuses_other_ledgers: bool,
     /// The object name of the last completeness record.
     last_completeness_object: Option<String>,
+    /// The timeline that an earlier archiver of this journal continued.
+    earlier_timeline: Option<Timeline>,
 }
 
 /// Where the next block goes.
@@ -80,6 +82,7 @@ impl Archiver {
             due_merges: Vec::new(),
             refuses_other_ledgers: false,
             last_completeness_object: None,
+            earlier_timeline: None,
         }
     }
 
@@ -97,6 +100,16 @@ impl Archiver {
     pub fn refusing_other_ledgers(self, refuses_other_ledgers: bool) -> Self {
         Self {
             refuses_other_ledgers,
+            ..self
+        }
+    }
+
+    /// Sets the timeline that an earlier archiver of this journal continued. Uploads can then resume even if
+    /// the journal has lost the old blocks that identify it.
+    #[must_use]
+    pub fn with_earlier_timeline(self, earlier_timeline: Option<Timeline>) -> Self {
+        Self {
+            earlier_timeline,
             ..self
         }
     }
@@ -270,15 +283,13 @@ impl Archiver {
         if blocks.head() == Height(0) {
             return Ok(no_timeline);
         }
-        let ledger = ledger_name(blocks)?;
-        let hash_at = |height| Ok::<_, ArchiveError>(blocks.read(height)?.hash);
-        let Some(timeline) = self.store.timeline_of(&ledger, blocks.head(), hash_at)? else {
-            if self.refuses_other_ledgers {
-                self.store.require_no_other_ledger(Some(&ledger))?;
-            }
-            return Ok(no_timeline);
+        let timeline = match self.find_timeline(blocks) {
+            Ok(Some(timeline)) => timeline,
+            Ok(None) => return Ok(no_timeline),
+            Err(error @ ArchiveError::Journal(_)) => self.earlier_timeline_if_newest()?.ok_or(error)?,
+            Err(error) => return Err(error),
         };
-        let before_timeline = head_at(blocks, Height(timeline.first_height.0 - 1))?;
+        let before_timeline = || head_at(blocks, Height(timeline.first_height.0 - 1));
         let extent = self.store.extent(&timeline)?;
         let end = extent
             .last_readable
@@ -289,14 +300,34 @@ impl Archiver {
             let catalog = Catalog::for_timeline(&self.store, &timeline)?;
             let last_shared = self
                 .find_last_shared_block(&catalog, &timeline, blocks)?
-                .unwrap_or(before_timeline);
+                .map_or_else(before_timeline, Ok)?;
             let is_damage = self.ends_with_foreign_object(&catalog, &last_shared)?;
             return Ok(UploadPosition::new(is_damage.then_some(timeline), last_shared));
         }
+        let last_archived = end.map_or_else(before_timeline, Ok)?;
         Ok(UploadPosition {
             lost_until: extent.height.min(blocks.head()),
-            ..UploadPosition::new(Some(timeline), end.unwrap_or(before_timeline))
+            ..UploadPosition::new(Some(timeline), last_archived)
         })
+    }
+
+    fn find_timeline(&self, blocks: &dyn BlockReader) -> Result<Option<Timeline>, ArchiveError> {
+        let ledger = ledger_name(blocks)?;
+        let hash_at = |height| Ok::<_, ArchiveError>(blocks.read(height)?.hash);
+        let timeline = self.store.timeline_of(&ledger, blocks.head(), hash_at)?;
+        if timeline.is_none() && self.refuses_other_ledgers {
+            self.store.require_no_other_ledger(Some(&ledger))?;
+        }
+        Ok(timeline)
+    }
+
+    /// Always asks the store, so that an unreachable archive is not mistaken for one that lacks a block.
+    fn earlier_timeline_if_newest(&self) -> Result<Option<Timeline>, ArchiveError> {
+        let Some(earlier) = &self.earlier_timeline else {
+            return self.store.ledgers().map(|_| None);
+        };
+        let newest = self.store.timelines(&earlier.ledger)?.pop();
+        Ok(newest.filter(|newest| newest == earlier))
     }
 
     /// Whether only one object follows `last_shared`, and it does not link to that block. After a real fork,

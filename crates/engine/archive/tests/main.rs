@@ -3,6 +3,7 @@
 mod archive;
 mod base_backups;
 mod damage;
+mod lost_first_block;
 mod lost_tail;
 mod pruned;
 mod s3;

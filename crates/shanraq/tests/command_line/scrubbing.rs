@@ -6,7 +6,7 @@ use harness::node::Node;
 use harness::wait::eventually;
 use std::fs;
 
-fn archive_metric(node: &Node, name: &str) -> f64 {
+pub fn archive_metric(node: &Node, name: &str) -> f64 {
     let metrics = node.get_text("/metrics");
     let value = metrics
         .lines()

@@ -106,7 +106,10 @@ fn upload(
 ) -> Result<(), ArchiveError> {
     let (store, metrics) = (shared.store()?, &shared.metrics);
     let archiver = archiver.get_or_insert_with(|| {
-        Archiver::new(store).refusing_other_ledgers(!shared.config.allow_other_ledgers)
+        let last_uploaded = lock(&shared.last_uploaded).clone();
+        Archiver::new(store)
+            .refusing_other_ledgers(!shared.config.allow_other_ledgers)
+            .with_earlier_timeline(last_uploaded.map(|(timeline, _)| timeline))
     });
     // Both are taken before the upload, which then covers everything up to them.
     let (settled_time, started_at) = (lock(&shared.settled_time).take(), Timestamp::now());

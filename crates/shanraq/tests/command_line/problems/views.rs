@@ -1,6 +1,7 @@
 //! Injects each problem of a standalone node. `on_postgres::problems` has those of a cluster member.
 
 use super::{SMALL_SEGMENTS, Scene};
+use crate::command_line::scrubbing::archive_metric;
 use crate::on_postgres::support::Payments as _;
 use crate::support::problems::assert_views;
 use harness::certificates::{CertificateSpec, TestCa};
@@ -60,8 +61,13 @@ fn flip_open_segment(scene: &mut Scene) {
 fn lose_segment(scene: &mut Scene) {
     let first = &scene.segments()[0];
     eventually(|| first.metadata().unwrap().len() < 8192);
-    scene.take_away("archive");
+    // A failed upload makes the node look up its place in the archive again, which starts from the first block.
+    fail_uploads(scene);
     fs::remove_file(first).unwrap();
+    assert_views(&scene.node, "NOD-0045", true);
+    let failures = || archive_metric(&scene.node, "failures_total");
+    let failures_before = failures();
+    eventually(|| failures() > failures_before);
 }
 
 fn second_last_segment(scene: &Scene) -> std::path::PathBuf {

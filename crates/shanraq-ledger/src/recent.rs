@@ -203,6 +203,12 @@ impl RecentRows {
         self.current.end_row()
     }
 
+    /// Starts loading the part of the table into which [`RecentRows::push`] will insert this id.
+    #[inline(always)]
+    pub(crate) fn prefetch(&self, id: TransferId) {
+        std::hint::black_box(self.current.ids.iter_hash(self.hasher.hash(id.0)));
+    }
+
     #[inline(always)]
     pub(crate) fn find(&self, id: TransferId) -> Option<Used> {
         let hash = self.hasher.hash(id.0);

@@ -122,6 +122,7 @@ impl Ledger {
     #[inline]
     fn prefetch(&self, archive: &impl Archive, events: &[Transfer], guesses: &mut [AccountGuesses]) {
         for (event, [debit, credit]) in events.iter().zip(guesses) {
+            self.recent_rows.prefetch(event.id);
             *debit = self.accounts.prefetch(event.debit_account_id);
             *credit = self.accounts.prefetch(event.credit_account_id);
         }

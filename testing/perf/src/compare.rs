@@ -110,12 +110,12 @@ pub fn compare(options: &CompareOptions) -> Result<()> {
     for scenario in SCENARIOS.iter().filter(is_selected) {
         let reports = measure_until_decided(scenario, &old, &new, options)?;
         for &figure in scenario.figures {
-            let summary = Summary::new(&values_of(&reports, figure)?);
+            let pairs = values_of(&reports, figure)?;
+            let summary = Summary::new(&pairs);
             println!("{:<14} {figure:<24} {summary}, {}", scenario.name, reports.len());
             if figure == THROUGHPUT && scenario.is_checked() && summary.ratio < options.at_least {
-                let is_clear = summary.ratio_max < options.at_least;
-                let certainty = if is_clear {
-                    "in every round"
+                let certainty = if is_decided(&pairs, options.at_least) {
+                    "beyond the noise"
                 } else {
                     "within the noise; add rounds"
                 };

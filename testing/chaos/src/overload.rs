@@ -114,6 +114,11 @@ async fn scenario(local: &LocalCluster, options: &Options) -> Result<()> {
         let served = load.offer(2.0 * capacity, duration).await?;
         // The capacity changes as the ledger grows, so it is measured on both sides.
         let final_capacity = load.measure_capacity().await?;
+        // Otherwise the mean would make a cluster that stopped serving look better.
+        ensure!(
+            final_capacity >= capacity / 2.0,
+            "the capacity fell from {capacity:.0} to {final_capacity:.0} requests a second"
+        );
         let percent = 100.0 * served / capacity.midpoint(final_capacity);
         println!(
             "requests a second: a capacity of {capacity:.0} before and {final_capacity:.0} after; {served:.0} under overload \

@@ -50,10 +50,20 @@ pub async fn run(bench: &mut Bench<'_>, population: &Arc<Population>) -> Result<
     bench.add_result("served_under_overload", served);
     bench.add_result(
         "served_percent",
-        100.0 * served / capacity_before.midpoint(capacity_after),
+        served_percent(served, capacity_before, capacity_after)?,
     );
     bench.add_result("requests_told_to_retry", load.refused_requests);
     Ok(load.result)
+}
+
+/// Fails if the capacity has collapsed, because the mean would then make the result look better.
+fn served_percent(served: f64, capacity_before: f64, capacity_after: f64) -> Result<f64> {
+    ensure!(
+        capacity_after >= capacity_before / 2.0,
+        "the server did not recover from the overload: its capacity fell from {capacity_before:.0} to \
+         {capacity_after:.0} payments a second; see `shanraq status`"
+    );
+    Ok(100.0 * served / capacity_before.midpoint(capacity_after))
 }
 
 /// Every payment debits or credits the clearing account.
@@ -66,4 +76,20 @@ fn turnover(admin: &AdminClient) -> Result<u128> {
             .parse()?)
     };
     Ok(total("debits_posted")? + total("credits_posted")?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::served_percent;
+
+    #[test]
+    fn a_collapsed_capacity_is_a_failure_instead_of_a_better_result() {
+        assert_eq!(
+            served_percent(6_300.0, 8_000.0, 6_000.0).unwrap().to_string(),
+            "90"
+        );
+        for capacity_after in [0.0, 3_999.0] {
+            assert!(served_percent(7_600.0, 8_000.0, capacity_after).is_err());
+        }
+    }
 }

@@ -1,19 +1,21 @@
 //! Checks that `cargo install --git` works from a clone of the last commit, without any other file of this
 //! checkout.
 
-use super::packages_directory;
-use anyhow::Result;
+use super::{Commit, packages_directory};
+use anyhow::{Result, ensure};
 use e2e::guide;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::node::Node;
-use tooling::process::{cargo, run, target_folder, workspace_root};
+use tooling::process::{capture, cargo, run, target_folder, workspace_root};
 
 /// Installs the binary into its own directory, runs the quick start with it, and returns its path.
 pub fn install_and_test() -> Result<PathBuf> {
     let prefix = packages_directory().join("install");
+    let commit = format!("commit {:.10}", Commit::head()?.hash);
     let repository_url = format!("file://{}", workspace_root().display());
-    // Share the target directory, so that dependencies are compiled once for all packages.
+    // Cargo assumes that sources from Git never change, so it would install any earlier build in a used directory.
+    let build_directory = tempfile::tempdir_in(target_folder())?;
     let mut install = cargo(&[
         "install",
         "--locked",
@@ -25,8 +27,15 @@ pub fn install_and_test() -> Result<PathBuf> {
         "shanraq",
         "--root",
     ]);
-    run(install.arg(&prefix).arg("--target-dir").arg(target_folder()))?;
+    install.arg(&prefix).env_remove("SHANRAQ_COMMIT");
+    run(install.arg("--target-dir").arg(build_directory.path()))?;
     let shanraq = prefix.join("bin/shanraq");
+    let version = capture(Command::new(&shanraq).arg("--version"))?;
+    ensure!(
+        version.contains(&commit),
+        "`cargo install` installed {}, instead of {commit}",
+        version.trim()
+    );
     run_quick_start(&shanraq)?;
     println!("{}", shanraq.display());
     Ok(shanraq)

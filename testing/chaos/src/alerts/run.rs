@@ -27,6 +27,8 @@ const HEALTHY_TIMEOUT: Duration = Duration::from_secs(240);
 const CLEAR_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long related alerts stay suppressed after an alert has cleared or the cluster has started.
 pub(super) const SUPPRESSION_PERIOD: Duration = Duration::from_secs(100);
+/// How long a new cluster's monitors suppress the notices about their own hosts.
+const NEW_MONITOR_PERIOD: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// These alerts deliberately look back minutes or hours, so they keep firing after the fault is healed.
 const LONG_WINDOW_ALERTS: [&str; 7] = [
@@ -177,11 +179,12 @@ impl MonitoredCluster {
         if fault.can_move_the_primary() {
             self.cluster.end_sentinel_cooldown().await?;
         }
-        let since = match can_be_held_by_earlier_fault(fault) {
-            true => Instant::now(),
-            false => self.started_at,
+        let age = self.started_at.elapsed();
+        let suppressed_for = match can_be_held_by_earlier_fault(fault) {
+            true => SUPPRESSION_PERIOD.max(NEW_MONITOR_PERIOD.saturating_sub(age)),
+            false => SUPPRESSION_PERIOD.saturating_sub(age),
         };
-        tokio::time::sleep(SUPPRESSION_PERIOD.saturating_sub(since.elapsed())).await;
+        tokio::time::sleep(suppressed_for).await;
         let preexisting = self.wait_for_expected_alerts_to_clear(fault).await;
         let status = block_in_place(|| nemesis.status())?;
         let roles = HostRoles::from_status(nemesis.local(), &status)?;

@@ -557,7 +557,8 @@ impl Nemesis {
     }
 
     /// Repeatedly calls a signalling `function` on the writer's active session. It loops inside one SQL
-    /// session, so that the signals arrive every few commits.
+    /// session, so that the signals arrive every few commits. Under a light load the session is rarely active, so
+    /// the first signal waits for a commit.
     fn signal_session(
         &self,
         primary: &HostName,
@@ -567,7 +568,18 @@ impl Nemesis {
     ) -> Result<String> {
         let pause = f64::from(pause_ms) / 1_000.0;
         let statement = format!(
-            "do $$ begin for i in 1..{times} loop perform pg_stat_clear_snapshot(); perform {function}(pid) from pg_stat_activity where usename = 'shanraq_writer' and state = 'active'; perform pg_sleep({pause}); end loop; end $$"
+            "do $$ declare attempts int := 0; begin
+                while attempts < {times} loop
+                    perform pg_stat_clear_snapshot();
+                    perform {function}(pid) from pg_stat_activity where usename = 'shanraq_writer' and state = 'active';
+                    if found or attempts > 0 then
+                        attempts := attempts + 1;
+                        perform pg_sleep({pause});
+                    elsif clock_timestamp() > now() + interval '5 s' then
+                        raise exception 'found no committing session';
+                    end if;
+                end loop;
+            end $$"
         );
         shell::run_sql(&self.local, self.host(primary)?, &[&statement])?;
         Ok(format!("{function} at {primary}, {times} times"))

@@ -884,14 +884,14 @@ groups:
           cause_url: http://192.0.2.1:7482/alerts/HostInterrupted?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: PostgresInterrupted
         expr: |-
-          ((min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1) and patroni_postgres_running > 0)
+          (patroni_postgres_running > 0 and on (host) (min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1 or pg_checkpointer_start_time_seconds - min_over_time(pg_checkpointer_start_time_seconds[1m]) > 1))
           unless on () (max_over_time(shanraq:starting_since[1m]) > time() - 300)
           unless on () last_over_time(ALERTS{alertname=~"LedgerIsDown|WritesWaitForStandbys|NobodyWrites", alertstate="firing"}[90s])
           unless on (host) (time() - process_start_time_seconds{job="prometheus"} < 180 and on () (max_over_time(shanraq:starting_since[3m]) > time() - 300))
           unless on (host) ((max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1) or last_over_time(ALERTS{alertname=~"HostLost", alertstate="firing"}[90s]))
           unless on (host) (ALERTS{alertname=~"ProcessDown|PostgresDown|HostInterrupted"} or last_over_time(ALERTS{alertname=~"ProcessDown|PostgresDown|HostInterrupted", alertstate="firing"}[90s]))
           unless on () (ALERTS{alertname=~"PrimaryChanged"} or last_over_time(ALERTS{alertname=~"PrimaryChanged", alertstate="firing"}[90s]))
-          or ((min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1) and patroni_postgres_running > 0) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PostgresInterrupted", alertstate="firing"}
+          or (patroni_postgres_running > 0 and on (host) (min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1 or pg_checkpointer_start_time_seconds - min_over_time(pg_checkpointer_start_time_seconds[1m]) > 1)) and ignoring (alertname, alertstate, severity) ALERTS{alertname="PostgresInterrupted", alertstate="firing"}
           or max without (alertname, alertstate, severity) (ALERTS{alertname="PostgresInterrupted", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 15s
         keep_firing_for: 20s

@@ -20,6 +20,7 @@ const FAST_RESPONSES: &str = "shanraq_api_request_seconds_bucket{operation=\"Sub
 const REFUSED: &str = "haproxy_backend_sessions_total{proxy=\"refused\"}";
 const PROBE_SUCCESSES: &str = "shanraq_probe_requests_total{operation=\"read\", result=\"good\"}";
 const WRITERS: &str = "haproxy_backend_active_servers{proxy=\"writer\"}";
+const CHECKPOINTER_START: &str = "pg_checkpointer_start_time_seconds";
 
 /// The simulated series of a cluster. Counters are stored as rates.
 struct SimulatedCluster {
@@ -53,6 +54,7 @@ impl SimulatedCluster {
                 &series_name("patroni_postmaster_start_time", host, "patroni"),
                 started,
             );
+            constant(&series_name(CHECKPOINTER_START, host, "postgres"), started);
             constant(
                 &series_name("patroni_quorum_standby", host, "patroni"),
                 f64::from(host != "h1"),
@@ -111,12 +113,18 @@ impl SimulatedCluster {
         for (metric, job) in [("patroni_postgres_running", "patroni"), ("pg_up", "postgres")] {
             self.set(&series_name(metric, host, job), during.clone(), 0.0);
         }
-        for metric in ["patroni_postmaster_start_time", "process_start_time_seconds"] {
-            self.set(
-                &series_name(metric, host, "patroni"),
-                during.end..END,
-                f64::from(during.end),
-            );
+        let postmaster_start = series_name("patroni_postmaster_start_time", host, "patroni");
+        self.set(&postmaster_start, during.end..END, f64::from(during.end));
+        self.restart_postgres_children(host, during.end);
+    }
+
+    /// This is all that a crash recovery between two scrapes shows. Patroni's start time is that of its session.
+    fn restart_postgres_children(&mut self, host: &str, second: u32) {
+        for (metric, job) in [
+            (CHECKPOINTER_START, "postgres"),
+            ("process_start_time_seconds", "patroni"),
+        ] {
+            self.set(&series_name(metric, host, job), second..END, f64::from(second));
         }
     }
 
@@ -300,6 +308,10 @@ fn one_cause_fires_one_alert() {
     let replica_killed = modified(long_running(4), |it| {
         it.stop_postgres("h3", FAULT_AT_S..FAULT_AT_S + 10)
     });
+    let session_crashed = modified(long_running(4), |it| {
+        it.set_all("shanraq_epoch", "node", FAULT_AT_S + 5..END, 2.0);
+        it.restart_postgres_children("h1", FAULT_AT_S + 15);
+    });
     let writer_killed = modified(long_running(6), |it| {
         it.set_load(200.0);
         it.set(REFUSED, FAULT_AT_S..FAULT_AT_S + 5, 250.0);
@@ -341,6 +353,11 @@ fn one_cause_fires_one_alert() {
         ),
         ("the primary is killed", primary_killed, &["PrimaryChanged"]),
         ("a replica is killed", replica_killed, &["PostgresInterrupted"]),
+        (
+            "a session of the primary crashes",
+            session_crashed,
+            &["PostgresInterrupted"],
+        ),
         (
             "the writer is killed under load",
             writer_killed,

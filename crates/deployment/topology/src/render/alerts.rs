@@ -517,6 +517,7 @@ fn service_alerts(topology: &Topology) -> Vec<Alert> {
 /// Notices about services that were unreachable or restarted within the last minute and are up again. A
 /// service that stays down raises a ticket instead.
 fn interruption_alerts() -> Vec<Alert> {
+    let has_advanced = |start_time: &str| format!("{start_time} - min_over_time({start_time}[1m]) > 1");
     vec![
         alert(
             "HostInterrupted",
@@ -530,7 +531,11 @@ fn interruption_alerts() -> Vec<Alert> {
             "PostgresInterrupted",
             Notice,
             NOTICE_DELAY,
-            "(min_over_time(patroni_postgres_running[1m]) < 1 or patroni_postmaster_start_time - min_over_time(patroni_postmaster_start_time[1m]) > 1) and patroni_postgres_running > 0",
+            format!(
+                "patroni_postgres_running > 0 and on (host) (min_over_time(patroni_postgres_running[1m]) < 1 or {} or {})",
+                has_advanced("patroni_postmaster_start_time"),
+                has_advanced("pg_checkpointer_start_time_seconds")
+            ),
             "PostgreSQL on {{ $labels.host }} restarted or was briefly down.",
             "replica-lost",
         ),

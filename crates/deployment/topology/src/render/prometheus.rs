@@ -314,7 +314,7 @@ const REGION_SLOTS_QUERY: ExporterQuery = (
     &[("active", "GAUGE")],
 );
 
-const EXPORTER_QUERIES: [ExporterQuery; 6] = [
+const EXPORTER_QUERIES: [ExporterQuery; 7] = [
     (
         "pg_stat_activity",
         "select state, count(*) as count, coalesce(max(extract(epoch from now() - xact_start)), 0) as max_tx_duration from pg_stat_activity where backend_type = 'client backend' and state is not null group by state",
@@ -353,6 +353,13 @@ const EXPORTER_QUERIES: [ExporterQuery; 6] = [
         "select max(age(datfrozenxid)) as age from pg_database",
         None,
         &[("age", "GAUGE")],
+    ),
+    // A crash recovery restarts the checkpointer, but not the postmaster.
+    (
+        "pg_checkpointer",
+        "select extract(epoch from backend_start) as start_time_seconds from pg_stat_activity where backend_type = 'checkpointer'",
+        None,
+        &[("start_time_seconds", "GAUGE")],
     ),
     (
         "patroni_process",

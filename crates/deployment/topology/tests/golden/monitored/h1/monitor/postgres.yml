@@ -63,6 +63,12 @@ pg_transaction_ids:
     - age:
         usage: GAUGE
         description: age
+pg_checkpointer:
+  query: select extract(epoch from backend_start) as start_time_seconds from pg_stat_activity where backend_type = 'checkpointer'
+  metrics:
+    - start_time_seconds:
+        usage: GAUGE
+        description: start_time_seconds
 patroni_process:
   query: select extract(epoch from backend_start) as start_time_seconds from pg_stat_activity where application_name = 'Patroni heartbeat'
   metrics:

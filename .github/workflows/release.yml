@@ -13,7 +13,7 @@ jobs:
     timeout-minutes: 240
     container:
       # Binaries that are built on Debian 12 also run on Debian 13.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     env:
       # The container's own file system cannot hold another overlay.

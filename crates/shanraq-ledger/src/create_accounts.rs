@@ -59,9 +59,9 @@ impl Ledger {
             let applied = reply.result == Code::Created;
             outcome.accounts.push(reply);
             if let Some(start) = chain.after_event(self, linked, applied, outcome) {
-                for member in start..index {
+                for (member, reply) in (start..).zip(&mut outcome.accounts[start..index]) {
                     let timestamp = TimestampNs(first_timestamp.0 + member as u64);
-                    outcome.accounts[member] = AccountReply {
+                    *reply = AccountReply {
                         result: Code::LinkedEventFailed,
                         timestamp,
                     };

@@ -103,7 +103,8 @@ impl<T: DueItem> DueTable<T> {
     #[inline]
     fn due_key(&self, item: &T) -> Option<(TimestampNs, u64, TransferId)> {
         let rank = if self.is_ranked { item.rank() } else { 0 };
-        Some((item.due_time()?, rank, item.id())).filter(|_| !self.is_suspended(item.id()))
+        let due_time = item.due_time()?;
+        (!self.is_suspended(item.id())).then_some((due_time, rank, item.id()))
     }
 
     #[inline]

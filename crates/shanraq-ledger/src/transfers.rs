@@ -84,9 +84,9 @@ impl Ledger {
             let applied = matches!(decision, Decision::Created);
             if let Some(start) = chain.after_event(self, linked, applied, outcome) {
                 guard.roll_back();
-                for member in start..index {
+                for (member, reply) in (start..).zip(&mut outcome.transfers[start..index]) {
                     let timestamp = TimestampNs(first_timestamp.0 + member as u64);
-                    outcome.transfers[member] = rejection_reply(Code::LinkedEventFailed, timestamp);
+                    *reply = rejection_reply(Code::LinkedEventFailed, timestamp);
                 }
             }
             if !linked {

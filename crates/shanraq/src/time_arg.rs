@@ -78,9 +78,19 @@ pub fn expand_date(text: Option<&str>, bound: DayBound, remote: &RemoteArgs) -> 
 
 fn bound_of(day: Date, bound: DayBound, zone: TimeZone) -> Result<u64> {
     let nanoseconds = match bound {
-        DayBound::Start => day.to_zoned(zone)?.timestamp().as_nanosecond(),
-        DayBound::End => day.tomorrow()?.to_zoned(zone)?.timestamp().as_nanosecond() - 1,
-        DayBound::NextStart => day.tomorrow()?.to_zoned(zone)?.timestamp().as_nanosecond(),
+        DayBound::Start => day.to_zoned_datetime(zone)?.timestamp().as_nanosecond(),
+        DayBound::End => {
+            day.tomorrow()?
+                .to_zoned_datetime(zone)?
+                .timestamp()
+                .as_nanosecond()
+                - 1
+        }
+        DayBound::NextStart => day
+            .tomorrow()?
+            .to_zoned_datetime(zone)?
+            .timestamp()
+            .as_nanosecond(),
     };
     u64::try_from(nanoseconds).with_context(|| format!("{day} is before 1970 or too far in the future"))
 }

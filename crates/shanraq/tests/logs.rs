@@ -55,7 +55,7 @@ fn handle_bulk_request(store: &Mutex<FakeLogStore>, mut stream: TcpStream) -> st
         .map(|line| serde_json::from_slice(line).expect("each line is JSON"))
         .collect();
     let (mut items, mut duplicates) = (Vec::new(), 0);
-    for pair in lines.chunks_exact(2) {
+    for pair in lines.as_chunks::<2>().0 {
         let name = |field: &str| {
             pair[0]["create"][field]
                 .as_str()

@@ -1,12 +1,11 @@
 //! `cargo xtask dist`: builds the `dist` profile with link-time and profile-guided optimization (PGO).
 
 use crate::compare::commands;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::binary;
-use tooling::conda;
 use tooling::process::{self, capture, cargo, target_folder};
 
 /// The instrumented binary writes here. The path is fixed so that its build is cached, and public because a cluster
@@ -119,13 +118,11 @@ fn train(instrumented: &Path, options: &Options) -> Result<()> {
 /// `llvm-profdata` must come from the same LLVM release as the compiler.
 fn find_profdata() -> Result<PathBuf> {
     let from_rustup = Path::new(&rustc_print("target-libdir")?).join("../bin/llvm-profdata");
-    if from_rustup.exists() {
-        return Ok(from_rustup);
-    }
-    let directory = conda::LLVM_TOOLS.bin_directory()?;
-    Ok(directory
-        .context("llvm-profdata is missing; run `rustup component add llvm-tools`")?
-        .join("llvm-profdata"))
+    ensure!(
+        from_rustup.exists(),
+        "llvm-profdata is missing; run `rustup component add llvm-tools`"
+    );
+    Ok(from_rustup)
 }
 
 fn rustc_print(what: &str) -> Result<String> {

@@ -24,11 +24,6 @@ pub const VAULT: Package = Package {
     folder: "vault",
     spec: "vault=1.21.4",
 };
-/// `llvm-profdata`, in the LLVM version that `rustc -vV` shows.
-pub const LLVM_TOOLS: Package = Package {
-    folder: "llvm-tools",
-    spec: "llvm-tools=22.1.2",
-};
 /// The test runner.
 pub const NEXTEST: Package = Package {
     folder: "nextest",

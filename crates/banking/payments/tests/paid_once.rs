@@ -347,7 +347,7 @@ impl Simulation {
         for _ in 0..2 {
             let confirmation = Confirmation {
                 code: report.confirmation_code,
-                rows: Some(vec![payment.number..=payment.number]),
+                rows: Some(std::iter::once(payment.number..=payment.number).collect()),
             };
             let confirmed = self.import_and_check(file, vec![confirmation], false).unwrap();
             let outcome = &payments(&confirmed)

@@ -55,7 +55,7 @@ fn book(ledger: &mut MemoryLedger, transfers: &[(Transfer, &Value)]) {
         .iter()
         .map(|(transfer, metadata)| NewTransfer {
             transfer: *transfer,
-            metadata: Some(metadata.to_string()).filter(|_| !metadata.is_null()),
+            metadata: (!metadata.is_null()).then(|| metadata.to_string()),
         })
         .collect();
     for reply in ledger

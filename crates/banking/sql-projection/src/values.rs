@@ -90,8 +90,8 @@ impl<'a> FromSql<'a> for Numeric {
         }
         let mut value = 0_u128;
         for index in 0..if group_count == 0 { 0 } else { weight + 1 } {
-            let group = groups.chunks_exact(2).nth(index);
-            let group = group.map_or(0, |bytes| u16::from_be_bytes([bytes[0], bytes[1]]));
+            let group = groups.as_chunks().0.get(index);
+            let group = group.map_or(0, |&bytes| u16::from_be_bytes(bytes));
             let shifted = value.checked_mul(GROUP_BASE);
             value = shifted
                 .and_then(|value| value.checked_add(group.into()))

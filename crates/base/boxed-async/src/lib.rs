@@ -66,6 +66,7 @@ fn expand(function: &mut ItemFn) -> syn::Result<()> {
     function.block.stmts = parse_quote!(Box::pin(async move {
         #(#captures)*
         // An async block has no syntax for its output type, which `?` and coercions need.
+        #[allow(unreachable_code)]
         if let Some(never) = None::<#output> {
             return never;
         }
@@ -107,7 +108,7 @@ impl VisitMut for NameElidedLifetimes {
     }
 
     fn visit_receiver_mut(&mut self, receiver: &mut syn::Receiver) {
-        if let Some((_, lifetime)) = &mut receiver.reference {
+        if let syn::ReceiverKind::Reference(_, lifetime, _) = &mut receiver.kind {
             lifetime.get_or_insert_with(|| parse_quote!('future));
         }
         visit_mut::visit_receiver_mut(self, receiver);

@@ -72,7 +72,7 @@ impl Request {
         // A request also frees what other threads have allocated for it.
         let (Ok(before) | Err(before)) = self
             .used_bytes
-            .fetch_update(Relaxed, Relaxed, |used| Some((used + bytes).max(0)));
+            .try_update(Relaxed, Relaxed, |used| Some((used + bytes).max(0)));
         let change = if_large(before + bytes) - if_large(before);
         if change != 0 {
             self.budget.measured_bytes.fetch_add(change, Relaxed);

@@ -70,7 +70,7 @@ impl Reservation {
     pub(crate) fn try_grow(&mut self, bytes: u64, pool_bytes_max: u64) -> bool {
         let more = bytes.saturating_sub(self.bytes);
         let add = |used: u64| used.checked_add(more).filter(|sum| *sum <= pool_bytes_max);
-        let has_grown = self.pool.used_bytes.fetch_update(Relaxed, Relaxed, add).is_ok();
+        let has_grown = self.pool.used_bytes.try_update(Relaxed, Relaxed, add).is_ok();
         if has_grown {
             self.bytes += more;
             if self.is_borrower {

@@ -13,13 +13,13 @@ pub fn parse(text: &str) -> Option<Timestamp> {
         return Some(timestamp);
     }
     let civil: DateTime = text.strip_suffix(" UTC").unwrap_or(&text).parse().ok()?;
-    Some(civil.to_zoned(TimeZone::UTC).ok()?.timestamp())
+    Some(civil.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp())
 }
 
 /// Parses the format of C's `asctime`: `Tue Dec 22 07:54:11 2026`.
 pub fn parse_asctime(text: &str) -> Option<Timestamp> {
     let civil = DateTime::strptime("%a %b %e %H:%M:%S %Y", text).ok()?;
-    Some(civil.to_zoned(TimeZone::UTC).ok()?.timestamp())
+    Some(civil.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp())
 }
 
 /// Parses a time relative to `now`, such as `10m`, `2h` or `1d` (ago), or an absolute date and time.
@@ -37,7 +37,7 @@ pub fn parse_since(text: &str, now: Timestamp) -> Result<Timestamp, String> {
         Some(
             text.parse::<jiff::civil::Date>()
                 .ok()?
-                .to_zoned(TimeZone::UTC)
+                .to_zoned_datetime(TimeZone::UTC)
                 .ok()?
                 .timestamp(),
         )

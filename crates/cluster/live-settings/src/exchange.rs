@@ -174,7 +174,7 @@ mod tests {
                 if is_change {
                     let replaced_ms = regions[region].as_ref().map_or(0, |it| it.change.timestamp_ms);
                     let changed = document(random.random_range(0..10).max(replaced_ms + 1), random.random());
-                    latest = latest.max(Some(changed.stamp()).filter(|_| region != EDGE));
+                    latest = latest.max((region != EDGE).then(|| changed.stamp()));
                     regions[region] = Some(changed);
                     continue;
                 }

@@ -16,6 +16,7 @@ type Scheme = (&'static str, &'static [RangeInclusive<u16>], &'static [usize]);
 
 /// The first match wins. UATP is absent, because its numbers begin with 1, as Unix timestamps do.
 #[rustfmt::skip]
+#[expect(clippy::single_range_in_vec_init, reason = "some schemes have one range")]
 const SCHEMES: &[Scheme] = &[
     ("visa", &[4000..=4999], &[13, 16, 19]),
     ("mastercard", &[2221..=2720, 5100..=5599], &[16]),

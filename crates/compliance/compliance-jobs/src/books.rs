@@ -451,7 +451,7 @@ impl Service {
     ) -> Result<ImportDraft, ComplianceError> {
         let start_of = |day: Date| {
             let nanoseconds = day
-                .to_zoned(import.options.zone.clone())
+                .to_zoned_datetime(import.options.zone.clone())
                 .map_or(i128::MAX, |it| it.timestamp().as_nanosecond());
             TimestampNs(nanoseconds.clamp(1, TimestampNs::MAX.0.into()) as u64)
         };

@@ -86,7 +86,7 @@ const EDITION_AGE_MAX_NS: u64 = 180 * controls_state::DAY_NS;
 #[must_use]
 pub fn outdated_edition(list: &ListSummary, now_ns: u64) -> Option<u64> {
     let start_of_day = |text: &str| {
-        let start = text.parse::<Date>().ok()?.to_zoned(TimeZone::UTC).ok()?;
+        let start = text.parse::<Date>().ok()?.to_zoned_datetime(TimeZone::UTC).ok()?;
         u64::try_from(start.timestamp().as_nanosecond().max(0)).ok()
     };
     list.published

@@ -216,9 +216,9 @@ fn read_pairs(file: &[u8]) -> Result<Vec<[String; 2]>, ListError> {
         rows(&text, delimiter).map(read_row).collect()
     };
     // The comma comes last, because names contain it.
-    [b'\t', b';', b'|']
-        .into_iter()
-        .find_map(|delimiter| read_with(delimiter).ok())
+    b"\t;|"
+        .iter()
+        .find_map(|&delimiter| read_with(delimiter).ok())
         .map_or_else(|| read_with(b','), Ok)
 }
 

@@ -80,8 +80,8 @@ impl Bloom {
     pub fn to_bytes(&self) -> impl ExactSizeIterator<Item = [u8; BLOCK_BYTES]> {
         self.blocks.iter().map(|block| {
             let mut bytes = [0; BLOCK_BYTES];
-            for (chunk, word) in bytes.chunks_exact_mut(8).zip(&block.0) {
-                chunk.copy_from_slice(&word.load(Ordering::Relaxed).to_le_bytes());
+            for (chunk, word) in bytes.as_chunks_mut().0.iter_mut().zip(&block.0) {
+                *chunk = word.load(Ordering::Relaxed).to_le_bytes();
             }
             bytes
         })
@@ -89,9 +89,9 @@ impl Bloom {
 
     /// Loads the output of [`Bloom::to_bytes`] at `offset`, in pieces of any whole number of words.
     pub fn load_bytes(&self, offset: usize, bytes: &[u8]) {
-        for (i, word) in bytes.chunks_exact(8).enumerate() {
+        for (i, word) in bytes.as_chunks().0.iter().enumerate() {
             let word_index = offset / 8 + i;
-            let word = u64::from_le_bytes(word.try_into().expect("each chunk has 8 bytes"));
+            let word = u64::from_le_bytes(*word);
             self.blocks[word_index / 8].0[word_index % 8].store(word, Ordering::Relaxed);
         }
     }

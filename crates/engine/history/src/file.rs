@@ -191,7 +191,7 @@ impl PageFile {
         self.file
             .read_exact_at(buffer, offset)
             .map_err(|source| self.io_error(first_page, source))?;
-        for (i, page) in buffer.chunks_exact_mut(PAGE_BYTES).enumerate() {
+        for (i, page) in buffer.as_chunks_mut::<PAGE_BYTES>().0.iter_mut().enumerate() {
             let number = first_page + i as u64;
             let (payload, tag) = page.split_at_mut(PAYLOAD_BYTES);
             let tag: &[u8; TAG_BYTES] = (&*tag).try_into().expect("a page ends with its tag");
@@ -331,7 +331,7 @@ pub(crate) fn read_stream(
         let pages = remaining_bytes.div_ceil(PAYLOAD_BYTES).min(PAGES_PER_IO);
         let buffer = &mut buffer[..pages * PAGE_BYTES];
         file.read_pages(page, buffer)?;
-        for page_bytes in buffer.chunks_exact(PAGE_BYTES) {
+        for page_bytes in buffer.as_chunks::<PAGE_BYTES>().0 {
             let length = remaining_bytes.min(PAYLOAD_BYTES);
             consume(&page_bytes[..length]);
             remaining_bytes -= length;

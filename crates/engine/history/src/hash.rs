@@ -96,14 +96,12 @@ impl KeyHasher {
     /// A keyed checksum of bytes.
     pub fn checksum(self, bytes: &[u8]) -> u64 {
         let mut sip = self.initial_state();
-        let mut words = bytes.chunks_exact(8);
-        for word in &mut words {
-            sip.absorb(u64::from_le_bytes(
-                word.try_into().expect("each chunk has 8 bytes"),
-            ));
+        let (words, remainder) = bytes.as_chunks();
+        for &word in words {
+            sip.absorb(u64::from_le_bytes(word));
         }
         let mut last = [0; 8];
-        last[..words.remainder().len()].copy_from_slice(words.remainder());
+        last[..remainder.len()].copy_from_slice(remainder);
         sip.absorb(u64::from_le_bytes(last));
         sip.absorb(bytes.len() as u64);
         sip.finish()

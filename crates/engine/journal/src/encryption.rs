@@ -65,7 +65,7 @@ impl BlockEncryptor {
             *self = Self::new(&self.keys, self.shard).with_compression(self.compresses);
         }
         let compressed = (self.compresses && draft.body_bytes() >= COMPRESSED_BODY_BYTES_MIN)
-            .then(|| lz4_flex::compress(draft.body()))
+            .then(|| lz4_flex::block::compress(draft.body()))
             .filter(|compressed| compressed.len() < draft.body_bytes());
         let mut nonce = [0; NONCE_BYTES];
         nonce[4..].copy_from_slice(&self.nonce_counter.to_be_bytes());
@@ -184,7 +184,7 @@ impl BlockDecryptor {
 
 fn decompress(header: &Header, compressed: &[u8]) -> Result<Vec<u8>, Damage> {
     let body_bytes = (header.body_bytes as usize).min(crate::BODY_BYTES_MAX);
-    match lz4_flex::decompress(compressed, body_bytes) {
+    match lz4_flex::block::decompress(compressed, body_bytes) {
         Ok(body) if body.len() == header.body_bytes as usize => Ok(body),
         _ => Err(Damage::InconsistentParts("the body cannot be decompressed")),
     }

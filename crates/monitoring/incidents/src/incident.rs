@@ -113,7 +113,7 @@ impl Incident {
 
 impl Action {
     pub fn is_overdue(&self, now: Timestamp) -> bool {
-        self.completed.is_none() && self.due < now.to_zoned(TimeZone::UTC).date()
+        self.completed.is_none() && self.due < now.to_zoned_datetime(TimeZone::UTC).date()
     }
 
     /// `open`, `overdue` or `done`.

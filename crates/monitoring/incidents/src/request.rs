@@ -231,7 +231,7 @@ fn due_date(text: Option<&str>, now: Timestamp) -> Result<Date, Refusal> {
     let date = date.ok_or_else(|| invalid("due", "must be a date such as 2027-01-31"))?;
     // A day's tolerance, because it is still yesterday west of UTC.
     let yesterday = now
-        .to_zoned(TimeZone::UTC)
+        .to_zoned_datetime(TimeZone::UTC)
         .date()
         .yesterday()
         .unwrap_or(Date::MIN);

@@ -59,7 +59,7 @@ pub struct SloReport {
 impl Period {
     /// Returns the current year followed by the last `months` months, newest first.
     pub fn year_and_recent_months(now: Timestamp, months: u32) -> Result<Vec<Self>> {
-        let today = now.to_zoned(TimeZone::UTC).date();
+        let today = now.to_zoned_datetime(TimeZone::UTC).date();
         let year = date(today.year(), 1, 1);
         let mut periods = vec![Self {
             start: year,
@@ -86,7 +86,7 @@ impl Period {
     /// Returns the start and end in seconds since 1970, with the end capped at `now`.
     fn unix_range(self, now: Timestamp) -> Result<(i64, i64)> {
         let unix_seconds =
-            |date: Date| Ok::<_, jiff::Error>(date.to_zoned(TimeZone::UTC)?.timestamp().as_second());
+            |date: Date| Ok::<_, jiff::Error>(date.to_zoned_datetime(TimeZone::UTC)?.timestamp().as_second());
         Ok((
             unix_seconds(self.start)?,
             unix_seconds(self.end)?.min(now.as_second()),

@@ -323,7 +323,7 @@ impl Layout<'_> {
 fn time_in_zone(time: Uint64, zone: &str, format: &str) -> String {
     let time = Timestamp::from_nanosecond(time.0.into()).unwrap_or_default();
     match TimeZone::get(zone) {
-        Ok(zone) => time.to_zoned(zone).strftime(format).to_string(),
+        Ok(zone) => time.to_zoned_datetime(zone).strftime(format).to_string(),
         Err(_) => format!("{time:.0}"),
     }
 }

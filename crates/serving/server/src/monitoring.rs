@@ -17,7 +17,7 @@ use member::Member;
 use node::{ClusterView as _, WriterLocation};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// The timeout for one etcd endpoint, after which the next is tried.
 const ETCD_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -208,9 +208,8 @@ async fn within_timeout<T>(part: impl Future<Output = Result<T>>) -> Result<T, S
     result.map_err(|error| error.to_string())
 }
 
-fn nanoseconds(time: impl Into<SystemTime>) -> Uint64 {
-    let since_1970 = time.into().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Uint64(since_1970.as_nanos().try_into().unwrap_or(u64::MAX))
+fn nanoseconds(time: jiff::Timestamp) -> Uint64 {
+    Uint64(time.as_nanosecond().max(0).try_into().unwrap_or(u64::MAX))
 }
 
 fn base_backup(backup: BaseBackup) -> StoredBaseBackup {

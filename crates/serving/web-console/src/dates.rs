@@ -1,7 +1,7 @@
 //! Formats the API's timestamps, in the bank's time zone. The server does this because browsers lack Kazakh month names.
 
 use crate::visitor::Visitor;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use maud::{Markup, html};
 
 /// Converts nanoseconds since 1970. A time beyond the calendar's range becomes its last instant.
@@ -27,8 +27,8 @@ impl Visitor {
     }
 
     /// Converts nanoseconds since 1970 to the bank's time.
-    pub(crate) fn local_time(&self, nanoseconds: u128) -> Zoned {
-        timestamp(nanoseconds).to_zoned(self.zone.clone())
+    pub(crate) fn local_time(&self, nanoseconds: u128) -> ZonedDateTime {
+        timestamp(nanoseconds).to_zoned_datetime(self.zone.clone())
     }
 
     /// The day of a time in nanoseconds since 1970: `27 Dec 2026`.

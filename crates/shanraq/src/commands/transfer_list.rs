@@ -191,7 +191,7 @@ impl Row {
         let transfer = &self.transfer.body;
         let time = jiff::Timestamp::from_nanosecond(i128::try_from(transfer.timestamp.0)?)?;
         let time = time
-            .to_zoned(zone.clone())
+            .to_zoned_datetime(zone.clone())
             .strftime("%Y-%m-%dT%H:%M:%S%:z")
             .to_string();
         let amount = match currencies.get(transfer.ledger) {

@@ -165,7 +165,7 @@ impl<'a> FaultyStore<'a> {
             .changes_until_fault
             .replace(self.changes_until_fault.get() - 1)
             == 0;
-        match Some(self.fault).filter(|_| is_due) {
+        match is_due.then_some(self.fault) {
             None => whole(),
             Some(Fault::Early) => {
                 half();

@@ -102,7 +102,7 @@ fn start_streams(options: &Options, client: &Client) -> JoinSet<Result<()>> {
                 submit(&client, request).await?;
                 let subtract_count = |remaining: u64| Some(remaining.saturating_sub(count));
                 remaining
-                    .fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract_count)
+                    .try_update(Ordering::Relaxed, Ordering::Relaxed, subtract_count)
                     .expect("the update closure always returns a value");
             }
             submit(&client, generator.last_request()).await

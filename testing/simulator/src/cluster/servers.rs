@@ -103,8 +103,8 @@ impl Servers {
             random: StdRng::seed_from_u64(seed),
         };
         servers.promote(0);
-        for standby in 1..SERVERS {
-            servers.all[standby].upstream = Some(0);
+        for standby in &mut servers.all[1..] {
+            standby.upstream = Some(0);
         }
         servers
     }

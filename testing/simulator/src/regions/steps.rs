@@ -150,7 +150,7 @@ impl World {
         if is_alive {
             self.respond(site, &mut term)?;
         }
-        self.regions[site].term = Some(term).filter(|_| is_alive);
+        self.regions[site].term = is_alive.then_some(term);
         Ok(())
     }
 

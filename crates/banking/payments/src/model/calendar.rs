@@ -212,7 +212,7 @@ pub(crate) fn format_date_time(at: TimestampNs, zone: &TimeZone) -> String {
     if offset == 0 || offset % 60 != 0 {
         return at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     }
-    let zoned = at.to_zoned(zone.clone());
+    let zoned = at.to_zoned_datetime(zone.clone());
     zoned.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string()
 }
 

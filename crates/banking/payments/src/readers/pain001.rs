@@ -222,7 +222,7 @@ struct RepeatedText {
 
 impl RepeatedText {
     fn add(&mut self, header: &impl serde::Serialize, times: usize, line: u64) -> Result<(), PaymentsError> {
-        let size = postcard::experimental::serialized_size(header).map_err(std::io::Error::other)?;
+        let size = postcard::serialized_size(header).map_err(std::io::Error::other)?;
         self.bytes += size * times;
         if self.bytes <= REPEATED_EXTRA_BYTES_MAX + self.payment_count * REPEATED_BYTES_PER_PAYMENT_MAX {
             return Ok(());

@@ -72,7 +72,7 @@ impl Spool {
     }
 
     fn push(&mut self, record: &Record<'_>) -> io::Result<()> {
-        self.tail = postcard::to_extend(record, std::mem::take(&mut self.tail)).map_err(io::Error::other)?;
+        postcard::to_extend(record, &mut self.tail).map_err(io::Error::other)?;
         if self.tail.len() >= CHUNK_BYTES {
             self.key
                 .seal_in_place_append_tag(nonce(self.chunks.len()), Aad::empty(), &mut self.tail)

@@ -386,7 +386,7 @@ fn part_of(whole: i128, amount: i128) -> i128 {
 /// The start of the first day, and the start of the day after the last.
 pub(super) fn day_bounds((first, last): (Date, Date), zone: &TimeZone) -> (Timestamp, Timestamp) {
     let start_of = |day: Date| {
-        day.to_zoned(zone.clone())
+        day.to_zoned_datetime(zone.clone())
             .map_or(Timestamp::MAX, |it| it.timestamp())
     };
     (start_of(first), start_of(last.tomorrow().unwrap_or(last)))

@@ -42,7 +42,7 @@ pub(super) fn book(client: &AdminClient, mapping: &Mapping, opened_at: Timestamp
         return Ok(());
     }
     let month_end = jiff::Timestamp::now()
-        .to_zoned(TimeZone::UTC)
+        .to_zoned_datetime(TimeZone::UTC)
         .date()
         .first_of_month()
         .yesterday()?
@@ -94,7 +94,7 @@ pub(super) fn book(client: &AdminClient, mapping: &Mapping, opened_at: Timestamp
         Ok(())
     };
     let opening_day = jiff::Timestamp::from_nanosecond(opened_at.0.into())?
-        .to_zoned(TimeZone::UTC)
+        .to_zoned_datetime(TimeZone::UTC)
         .date()
         .to_string();
     for (currency, name, amount) in OPENING_FUNDS {

@@ -36,7 +36,9 @@ fn date_of(json: &[u8], party: &str) -> Option<BirthDate> {
     let [text] = dates_in(&value, party)[..] else {
         return None;
     };
-    let today = jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date();
+    let today = jiff::Timestamp::now()
+        .to_zoned_datetime(jiff::tz::TimeZone::UTC)
+        .date();
     BirthDate::parse(text).filter(|_| {
         text.trim()
             .parse::<jiff::civil::Date>()

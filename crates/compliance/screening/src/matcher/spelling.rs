@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 use smol_str::SmolStr;
 
 /// One symbol for each sound of a word.
-pub(super) type Sounds = SmallVec<[u8; 23]>;
+pub(super) type Sounds = SmallVec<u8, 23>;
 
 /// A distance in hundredths of one arbitrary typing error.
 pub(super) type Distance = u16;
@@ -242,7 +242,7 @@ impl Spelling {
     /// Maps and filters the sounds without a branch. `rule` gets the last symbol that was kept and a sound, and returns
     /// a symbol and whether to keep it.
     fn rewrite(&self, rule: impl Fn(u8, u8) -> (u8, bool)) -> Sounds {
-        let mut sounds = Sounds::from_slice(&self.sounds);
+        let mut sounds = Sounds::from(self.sounds.as_slice());
         let (symbols, mut length, mut last) = (&mut sounds[..], 0, 0);
         for &sound in &self.sounds {
             let (symbol, is_kept) = rule(last, sound);

@@ -165,7 +165,7 @@ pub(super) fn write(
         }
         let mut frame = vec![0; frame_length(original_bytes, number)];
         original.read_exact_at(&mut frame, number * FRAME_BYTES)?;
-        let compressed = lz4_flex::compress(&frame);
+        let compressed = lz4_flex::block::compress(&frame);
         piece.extend_from_slice(&compressed);
         piece.extend(checksum(number, &compressed));
         front.extend((piece_offset + piece.len() as u64).to_le_bytes());

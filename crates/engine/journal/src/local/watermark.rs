@@ -82,7 +82,12 @@ impl Watermark {
 
 /// Returns the greatest valid height and the index of its record.
 fn latest_record(bytes: &[u8]) -> Option<(Height, usize)> {
-    let records = bytes.chunks_exact(RECORD_BYTES).take(RECORD_COUNT).enumerate();
+    let records = bytes
+        .as_chunks::<RECORD_BYTES>()
+        .0
+        .iter()
+        .take(RECORD_COUNT)
+        .enumerate();
     records
         .filter_map(|(slot, record)| Some((decode(record)?, slot)))
         .max()

@@ -50,7 +50,7 @@ impl Status {
 
     /// Returns the days of the page, oldest first. If Prometheus fails, the previous figures stay.
     fn read_days(&mut self, now: Timestamp) -> Vec<Day> {
-        let today = now.to_zoned(TimeZone::UTC).date();
+        let today = now.to_zoned_datetime(TimeZone::UTC).date();
         let dates = || today.series(-1.day()).take(DAYS as usize);
         for date in dates() {
             if self.days.get(&date).is_some_and(|(_, is_final)| *is_final) {

@@ -216,7 +216,10 @@ fn closed_days(state: &ApiState, cutoff: u64) -> Result<Option<ClosedDays>, ApiE
         utc_offset_s: calendar.offset_at(end),
         last_day: calendar.day_at(end).to_string(),
     };
-    Ok(Some(days).filter(|_| state.gateway.all_nodes_have_rules(ACCOUNTING_SINCE)))
+    Ok(state
+        .gateway
+        .all_nodes_have_rules(ACCOUNTING_SINCE)
+        .then_some(days))
 }
 
 async fn close(state: ApiState, call: Call, mut input: Input<ClosePeriod>) -> RestResult<ClosedPeriod> {

@@ -55,7 +55,7 @@ impl Writes {
         let invalid = |detail: String| AuthError::invalid_field("/accounting_date", detail);
         let zone = self.time_zone()?.zone;
         let first_second =
-            |day: Date| u32::try_from(day.to_zoned(zone.clone()).ok()?.timestamp().as_second()).ok();
+            |day: Date| u32::try_from(day.to_zoned_datetime(zone.clone()).ok()?.timestamp().as_second()).ok();
         let now = self.node.clock().trusted_now().0;
         let has_begun = first_second(date).is_some_and(|second| u64::from(second) * SECOND_NS <= now);
         let next_day = date.tomorrow().ok().and_then(first_second).filter(|_| has_begun);

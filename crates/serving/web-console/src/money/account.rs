@@ -335,7 +335,7 @@ impl AccountView<'_> {
     }
 
     fn statement_form(&self) -> Markup {
-        let (v, now) = (self.v, Timestamp::now().to_zoned(self.v.zone.clone()));
+        let (v, now) = (self.v, Timestamp::now().to_zoned_datetime(self.v.zone.clone()));
         let (first_day, today) = (
             now.strftime("%Y-%m-01").to_string(),
             now.strftime("%F").to_string(),

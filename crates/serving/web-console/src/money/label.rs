@@ -92,12 +92,7 @@ pub(super) async fn save(v: Visitor, Path(id): Path<String>, form: Params) -> Pa
         Ok(()) => return Ok(redirect(&format!("/console/accounts/{id}?done=saved"))),
         Err(problem) => problem,
     };
-    let content = card(
-        &v,
-        id,
-        &form,
-        Some(&problem).filter(|_| validity(&form) == [true; 2]),
-    );
+    let content = card(&v, id, &form, (validity(&form) == [true; 2]).then_some(&problem));
     Ok((problem.status, v.page(&t!(v, "edit-label"), content)).into_response())
 }
 

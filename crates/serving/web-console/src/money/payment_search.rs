@@ -98,8 +98,15 @@ fn parse_query(v: &Visitor, directory: &Directory, form: &Params) -> Result<Quer
             .map(|text| parse_amount(v, directory, ledger, text))
             .transpose()
     };
-    let start_of =
-        |day: Date| u64::try_from(day.to_zoned(v.zone.clone()).ok()?.timestamp().as_nanosecond()).ok();
+    let start_of = |day: Date| {
+        u64::try_from(
+            day.to_zoned_datetime(v.zone.clone())
+                .ok()?
+                .timestamp()
+                .as_nanosecond(),
+        )
+        .ok()
+    };
     let first = form.given("day").map(|text| start_of(parse_day(text)?));
     let last_day = form.given("last_day").or(form.given("day"));
     let last = last_day.map(|text| start_of(parse_day(text)?.tomorrow().ok()?)?.checked_sub(1));

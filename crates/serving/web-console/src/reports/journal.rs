@@ -27,7 +27,7 @@ pub(super) async fn show(v: Visitor) -> PageResult {
 
 /// It fits the demo bank.
 pub(super) async fn sample(v: Visitor) -> Response {
-    let day = jiff::Timestamp::now().to_zoned(v.zone.clone()).date();
+    let day = jiff::Timestamp::now().to_zoned_datetime(v.zone.clone()).date();
     let text = format!(
         "entry,date,account,debit,credit,currency,description\r\n\
          JE-{day}-1,{day},5100,1200.00,,EUR,Bonus\r\n\

@@ -170,7 +170,7 @@ async fn show(v: Visitor, mut params: Params) -> PageResult {
         return Ok(v.page(&t!(v, "financial-reports"), html! { section.card { (empty) } }));
     };
     if params.given("ledger").is_none() {
-        let now = jiff::Timestamp::now().to_zoned(v.zone.clone());
+        let now = jiff::Timestamp::now().to_zoned_datetime(v.zone.clone());
         params.set("ledger", last.ledger.to_string());
         params.set("from", now.strftime("%Y-%m-01").to_string());
         params.set("to", now.strftime("%F").to_string());

@@ -122,8 +122,9 @@ fn parse_bound(text: &str, zone: &TimeZone, bound: DayBound) -> Result<u64, Stri
 
 /// Returns nanoseconds since 1970.
 fn parse_instant(text: &str, zone: &TimeZone, bound: DayBound) -> Result<i128, jiff::Error> {
-    let in_zone =
-        |time: DateTime| Ok::<_, jiff::Error>(time.to_zoned(zone.clone())?.timestamp().as_nanosecond());
+    let in_zone = |time: DateTime| {
+        Ok::<_, jiff::Error>(time.to_zoned_datetime(zone.clone())?.timestamp().as_nanosecond())
+    };
     if text.len() == "2026-12-01".len() {
         let day: Date = text.parse()?;
         return Ok(match bound {

@@ -233,7 +233,7 @@ fn format_timestamp(context: &StatementContext<'_>, at: TimestampNs) -> String {
     if offset == 0 || offset % 60 != 0 {
         return format!("{at:.9}");
     }
-    let zoned = at.to_zoned(context.zone.clone());
+    let zoned = at.to_zoned_datetime(context.zone.clone());
     zoned.strftime("%Y-%m-%dT%H:%M:%S.%9f%:z").to_string()
 }
 

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use tooling::binary;
 use tooling::process::{install_packages, run, workspace_root};
-use tooling::{conda, go, installed, node_js, python};
+use tooling::toolchains::Toolchain;
+use tooling::{conda, go, installed, python};
 
 /// Debian packages for the integration tier, each with a program or file that shows that it is installed.
 const PACKAGES: &[(&str, &str)] = &[
@@ -15,7 +16,6 @@ const PACKAGES: &[(&str, &str)] = &[
     ("ca-certificates", "/usr/sbin/update-ca-certificates"),
     ("chromium-headless-shell", "chromium-headless-shell"),
     ("curl", "curl"),
-    ("default-jdk-headless", "javac"),
     ("e2fsprogs", "/usr/sbin/mkfs.ext4"),
     ("git", "git"),
     ("hledger", "hledger"),
@@ -24,10 +24,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("libfaketime", "/usr/share/doc/libfaketime/copyright"),
     ("linux-perf", "perf"),
     ("locales", "/usr/share/i18n/locales/de_DE"),
-    ("maven", "mvn"),
     ("nftables", "/usr/sbin/nft"),
-    ("nodejs", "node"),
-    ("npm", "npm"),
     ("openssh-client", "ssh-keygen"),
     ("openssl", "openssl"),
     ("pebble", "pebble"),
@@ -61,7 +58,6 @@ pub fn install_tools(tiers: &[Tier]) -> Result<()> {
     install_npm_project("identity-provider", &["provider.mjs"])?;
     // The accessibility checker that the console's pages are tested with.
     install_npm_project("axe-core", &[])?;
-    install_newer_node_js()?;
     go::LOG_CHECKER.install()?;
     python::DUCKDB.ensure_installed()?;
     conda::VAULT.bin_directory()?;
@@ -103,15 +99,6 @@ pub fn install_nextest() -> Result<PathBuf> {
     installed::cargo_install(name, version)
 }
 
-/// The directory of a pinned `node`, if the machine's own is too old for the identity provider, as Debian 12's is.
-pub fn install_newer_node_js() -> Result<Option<PathBuf>> {
-    if node_js::is_installed() {
-        return Ok(None);
-    }
-    let tools = python::CLIENTS.ensure_installed()?;
-    Ok(Some(node_js::pinned_directory(&tools)?.join("bin")))
-}
-
 /// The directory with the programs of an S3-compatible object store.
 pub fn install_object_store() -> Result<PathBuf> {
     match conda::OBJECT_STORE.bin_directory()? {
@@ -133,7 +120,7 @@ fn install_npm_project(project: &str, sources: &[&str]) -> Result<()> {
         for (name, text) in names.iter().zip(&contents) {
             fs::write(folder.join(name), text)?;
         }
-        let mut npm = Command::new("npm");
+        let mut npm = Toolchain::NodeJs.command("npm")?;
         run(npm
             .args(["ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"])
             .current_dir(folder))

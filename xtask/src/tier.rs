@@ -14,6 +14,7 @@ use std::process::Command;
 use tooling::binary;
 use tooling::conda::NEWER_POSTGRES;
 use tooling::process::{capture, run, target_folder, workspace_root};
+use tooling::toolchains::{self, Toolchain};
 
 /// What a test or a step needs from the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -181,10 +182,8 @@ fn nextest_command(name: &str, targets: &Targets, filterset: &str, run_ignored: 
     command.args(["--filterset", filterset, "--run-ignored", run_ignored]);
     if run_ignored != "default" {
         // The object store's directory goes last, because its environment may have its own `python3`.
-        let path = setup::install_newer_node_js()?
-            .into_iter()
-            .chain(path_entries()?)
-            .chain([setup::install_object_store()?]);
+        let path = toolchains::search_path_for(&[Toolchain::NodeJs])?;
+        let path = std::env::split_paths(&path).chain([setup::install_object_store()?]);
         command.env("PATH", std::env::join_paths(path)?);
     }
     binary::with_clippy(&mut command).current_dir(workspace_root());

@@ -8,7 +8,7 @@ runs:
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         rustup component add clippy rustfmt
       shell: bash
-    # Helm, Vault and the newer PostgreSQL come from conda-forge.
+    # Helm, Vault, the newer PostgreSQL and the toolchains of the client libraries come from conda-forge.
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

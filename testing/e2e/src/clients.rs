@@ -13,9 +13,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::binary;
 use tooling::node::Node;
-use tooling::node_js;
 use tooling::process::{run as run_command, target_folder, workspace_root};
-use tooling::python;
+use tooling::{python, toolchains};
 
 /// The inputs and directories for generating the clients.
 struct ClientGenerator {
@@ -25,6 +24,8 @@ struct ClientGenerator {
     targets: Vec<NodeTarget>,
     /// The Python environment that contains the tools.
     tools: PathBuf,
+    /// A `PATH` with every toolchain on it.
+    path: OsString,
     /// The parent of the per-language directories.
     folder: PathBuf,
 }
@@ -55,6 +56,7 @@ pub fn run() -> Result<()> {
             secured[1].target_with_env_key()?,
         ],
         tools,
+        path: toolchains::search_path()?,
         folder: target_folder().join("clients"),
     };
     generator.test_go_client()?;
@@ -70,12 +72,10 @@ impl ClientGenerator {
     /// Builds a command for a tool, to run in a language's directory. Extends `PATH`, because some tools
     /// start others by name.
     fn tool_command(&self, name: &str, folder: &Path) -> Result<Command> {
-        let bin_directory = self.tools.join("bin");
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let path = [bin_directory.clone()]
+        let path = [self.tools.join("bin")]
             .into_iter()
-            .chain(std::env::split_paths(&path));
-        let mut command = Command::new(bin_directory.join(name));
+            .chain(std::env::split_paths(&self.path));
+        let mut command = Command::new(name);
         command
             .current_dir(folder)
             .env("PATH", std::env::join_paths(path)?);
@@ -125,7 +125,7 @@ impl ClientGenerator {
         )?;
         let go = |arguments: &[&str]| {
             let mut command = self.tool_command("go", &folder)?;
-            // Use the pinned Go version and ignore this machine's Go settings.
+            // Download no other Go version, and ignore this machine's Go settings.
             let settings = [("GOTOOLCHAIN", "local"), ("GOFLAGS", ""), ("GOENV", "off")];
             command.args(arguments).envs(settings);
             Ok(command)
@@ -137,15 +137,19 @@ impl ClientGenerator {
     fn test_typescript_client(&self) -> Result<()> {
         let folder = self.prepare_directory("typescript", "shanraq.ts")?;
         let node = |script: &Path| {
-            let mut command = Command::new(node_js::pinned_directory(&self.tools)?.join("bin/node"));
-            command.arg(script).current_dir(&folder);
+            let mut command = self.tool_command("node", &folder)?;
+            command.arg(script);
             anyhow::Ok(command)
         };
         let lock_file = fs::read(folder.join("package-lock.json"))?;
         let installed_lock = folder.join("node_modules/installed.json");
         if fs::read(&installed_lock).ok().as_ref() != Some(&lock_file) {
-            let npm = node_js::pinned_directory(&self.tools)?.join("lib/node_modules/npm/bin/npm-cli.js");
-            run_command(node(&npm)?.args(["ci", "--no-audit", "--no-fund", "--ignore-scripts"]))?;
+            run_command(self.tool_command("npm", &folder)?.args([
+                "ci",
+                "--no-audit",
+                "--no-fund",
+                "--ignore-scripts",
+            ]))?;
             fs::write(&installed_lock, lock_file)?;
         }
         run_command(

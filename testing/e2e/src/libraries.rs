@@ -5,13 +5,12 @@ use crate::guide;
 use anyhow::{Context, Result, ensure};
 use std::ffi::OsString;
 use std::fs;
-use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::binary;
 use tooling::node::Node;
-use tooling::process::{capture, find_program, run as run_command, workspace_root};
-use tooling::{go, node_js, python};
+use tooling::process::{capture, run as run_command, workspace_root};
+use tooling::{python, toolchains};
 
 /// The directories in `clients` that have a `build.sh`. The Rust client is built with the workspace.
 const LANGUAGES: &[&str] = &["python", "typescript", "go", "java"];
@@ -23,7 +22,7 @@ pub fn run() -> Result<()> {
     let shanraq = binary::under_test()?;
     let folder = tempfile::Builder::new().prefix("shanraq-libraries-").tempdir()?;
     let checks = Checks {
-        path: provide_toolchains(&folder.path().join("bin"))?,
+        path: toolchains::search_path()?,
         shanraq,
     };
     let rust_driver = build_rust_driver()?;
@@ -138,36 +137,4 @@ impl Checks {
         let mut marketplace = self.command(&workspace_root().join("examples/marketplace/run.sh"));
         run_command(marketplace.env("SHANRAQ_BINARY", &self.shanraq))
     }
-}
-
-/// Returns a `PATH` with Python, Go and Node.js. The machine's own are used if they are new enough.
-/// `launchers` is a new directory for the programs that have no suitable directory of their own.
-pub fn provide_toolchains(launchers: &Path) -> Result<OsString> {
-    // This also installs Python itself.
-    let pinned_tools = python::CLIENTS.ensure_installed()?;
-    fs::create_dir_all(launchers)?;
-    if !node_js::is_installed() || find_program("npm").is_none() {
-        write_node_js_launchers(&node_js::pinned_directory(&pinned_tools)?, launchers)?;
-    }
-    let go_root = capture(Command::new(go::toolchain()?).args(["env", "GOROOT"]))?;
-    let inherited = std::env::var_os("PATH").context("PATH is not set")?;
-    let directories = [launchers.to_owned(), Path::new(go_root.trim()).join("bin")]
-        .into_iter()
-        .chain(std::env::split_paths(&inherited));
-    Ok(std::env::join_paths(directories)?)
-}
-
-/// The Python package of Node.js has no working `npm` and `npx`, because a wheel cannot contain links.
-fn write_node_js_launchers(node_js: &Path, launchers: &Path) -> Result<()> {
-    symlink(node_js.join("bin/node"), launchers.join("node"))?;
-    for name in ["npm", "npx"] {
-        let script = node_js.join(format!("lib/node_modules/npm/bin/{name}-cli.js"));
-        let launcher = launchers.join(name);
-        fs::write(
-            &launcher,
-            format!("#!/bin/sh\nexec node '{}' \"$@\"\n", script.display()),
-        )?;
-        fs::set_permissions(&launcher, fs::Permissions::from_mode(0o755))?;
-    }
-    Ok(())
 }

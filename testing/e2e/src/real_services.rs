@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use tooling::process::{install_packages, run, workspace_root};
+use tooling::toolchains::{self, Toolchain};
 use tooling::{binary, chroot, installed};
 
 /// The directory of the suites' scripts.
@@ -13,31 +14,10 @@ const KEYCLOAK_VERSION: &str = "26.7.3";
 
 /// Signs on through Keycloak, which comes from its makers' Maven artifact.
 pub fn keycloak() -> Result<()> {
-    install_packages(&[
-        ("chromium-headless-shell", "chromium-headless-shell"),
-        ("maven", "mvn"),
-        ("nodejs", "node"),
-        ("python3", "python3"),
-    ])?;
+    install_packages(&[("chromium-headless-shell", "chromium-headless-shell")])?;
     let home = installed::install_once("keycloak", KEYCLOAK_VERSION, |folder| {
-        fs::create_dir_all(folder)?;
-        run(Command::new("mvn")
-            .args([
-                "--batch-mode",
-                "--quiet",
-                "dependency:copy",
-                "-DoutputDirectory=.",
-            ])
-            .arg(format!(
-                "-Dartifact=org.keycloak:keycloak-quarkus-dist:{KEYCLOAK_VERSION}:tar.gz"
-            ))
-            .current_dir(folder))?;
-        let archive = folder.join(format!("keycloak-quarkus-dist-{KEYCLOAK_VERSION}.tar.gz"));
-        run(Command::new("tar")
-            .args(["--strip-components=1", "-xzf"])
-            .arg(&archive)
-            .current_dir(folder))?;
-        Ok(fs::remove_file(archive)?)
+        let artifact = format!("org.keycloak:keycloak-quarkus-dist:{KEYCLOAK_VERSION}:tar.gz");
+        toolchains::unpack_maven_artifact(Toolchain::Maven.command("mvn")?, &artifact, folder)
     })?;
     run_script("keycloak_login.py", &binary::candidate()?, &home)
 }
@@ -47,7 +27,6 @@ pub fn systemd() -> Result<()> {
     install_packages(&[
         ("e2fsprogs", "/usr/sbin/mkfs.ext4"),
         ("openssh-client", "ssh"),
-        ("python3", "python3"),
         ("qemu-system-x86", "qemu-system-x86_64"),
     ])?;
     let shanraq = binary::candidate()?;
@@ -76,6 +55,7 @@ pub fn systemd() -> Result<()> {
 fn run_script(name: &str, shanraq: &Path, installation: &Path) -> Result<()> {
     // `-E` ignores PYTHONOPTIMIZE, which would remove the assertions.
     run(Command::new("python3")
+        .env("PATH", toolchains::search_path()?)
         .args(["-B", "-E"])
         .arg(workspace_root().join(SCRIPTS).join(name))
         .args([shanraq, installation]))

@@ -1,14 +1,10 @@
 //! Builds the Go programs that tests run. Each module's `go.sum` pins its dependencies.
 
-use crate::process::{capture, find_program, run, workspace_root};
-use crate::{installed, python};
+use crate::installed;
+use crate::process::{run, workspace_root};
+use crate::toolchains::Toolchain;
 use anyhow::{Context, Result};
 use std::fs;
-use std::path::PathBuf;
-use std::process::Command;
-
-/// The modules need Go 1.24, which is newer than Debian's.
-const MINOR_VERSION_MIN: u32 = 24;
 
 /// A Go module in `testing/harness`. Its programs are installed in the directory of the same name in the tool cache.
 pub struct Module {
@@ -42,7 +38,7 @@ impl Module {
         let contents = self.files.iter().map(read).collect::<Result<String>>()?;
         installed::install_once(self.folder, &contents, |folder| {
             fs::create_dir_all(folder)?;
-            let mut build = Command::new(toolchain()?);
+            let mut build = Toolchain::Go.command("go")?;
             build
                 .args(["build", "-buildvcs=false", "-mod=readonly", "-o"])
                 .arg(folder)
@@ -50,17 +46,5 @@ impl Module {
             run(build.env("GOTOOLCHAIN", "local").current_dir(&source))
         })?;
         Ok(())
-    }
-}
-
-/// The machine's Go if it is new enough, and a pinned one otherwise.
-pub fn toolchain() -> Result<PathBuf> {
-    let minor_version = |go: &PathBuf| {
-        let version = capture(Command::new(go).args(["env", "GOVERSION"])).ok()?;
-        version.trim().split('.').nth(1)?.parse::<u32>().ok()
-    };
-    match find_program("go").filter(|go| minor_version(go) >= Some(MINOR_VERSION_MIN)) {
-        Some(go) => Ok(go),
-        None => python::GO.tool_path("go"),
     }
 }

@@ -4,7 +4,7 @@ use super::{pack, packages_directory, unpack};
 use anyhow::Result;
 use std::path::Path;
 use std::process::Command;
-use tooling::process::{install_packages, run, target_folder, workspace_root};
+use tooling::process::{run, target_folder, workspace_root};
 
 /// The libraries keep the crates' version, so that whatever depends on them still resolves.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -80,16 +80,12 @@ fn source_archive(language: &str) -> String {
 /// Runs scripts with every language's toolchain on the path.
 struct Shell {
     path: std::ffi::OsString,
-    _launchers: tempfile::TempDir,
 }
 
 impl Shell {
     fn new() -> Result<Self> {
-        install_packages(&[("default-jdk-headless", "javac"), ("maven", "mvn")])?;
-        let launchers = tempfile::tempdir()?;
         Ok(Self {
-            path: e2e::libraries::provide_toolchains(launchers.path())?,
-            _launchers: launchers,
+            path: tooling::toolchains::search_path()?,
         })
     }
 

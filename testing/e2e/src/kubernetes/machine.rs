@@ -274,7 +274,7 @@ conf_dir = \"{folder}/cni\"
         let source = build_directory.path().join("pause.c");
         fs::write(&source, include_str!("pause.c"))?;
         run(Command::new("gcc")
-            .args(["-static", "-O2", "-o"])
+            .args(["-std=gnu23", "-static", "-O2", "-o"])
             .arg(build_directory.path().join("pause"))
             .arg(&source))?;
         fs::write(

@@ -3,10 +3,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static void terminate(int signal) { _exit(0); }
-static void reap(int signal) { while (waitpid(-1, 0, WNOHANG) > 0) {} }
+static void terminate(int) { _exit(0); }
+static void reap(int) { while (waitpid(-1, nullptr, WNOHANG) > 0) {} }
 
-int main(void) {
+int main() {
     signal(SIGTERM, terminate);
     signal(SIGINT, terminate);
     signal(SIGCHLD, reap);

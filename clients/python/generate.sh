@@ -8,7 +8,7 @@ models=src/shanraq/models.py
 generated=$(
   python ../openapi_subset.py | python prepare_schema.py |
     datamodel-codegen --input-file-type openapi --output-model-type pydantic_v2.BaseModel \
-      --target-python-version 3.11 --enum-field-as-literal all --use-standard-collections --use-union-operator \
+      --target-python-version 3.15 --enum-field-as-literal all --use-standard-collections --use-union-operator \
       --use-schema-description --use-field-description --formatters ruff-format \
       --custom-file-header '# Generated from openapi/shanraq.json by generate.sh. Do not edit.' |
     ruff check --quiet --fix-only --stdin-filename $models | ruff format --stdin-filename $models

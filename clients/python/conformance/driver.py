@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from itertools import islice
-from typing import Any, TypeVar
+from typing import Any
 
 from on_loop import OnLoop
 
@@ -16,7 +16,6 @@ from shanraq import CreateTransaction, NewAccount, NewTransfer, QueryTransfers
 from shanraq.models import TransactionResult
 
 Json = dict[str, Any]
-T = TypeVar("T")
 
 client_type: Any = OnLoop if "--asyncio" in sys.argv else shanraq.Client
 ledger: shanraq.Client = client_type(
@@ -25,7 +24,7 @@ ledger: shanraq.Client = client_type(
 )
 
 
-def outcome(call: Callable[[T], Json], request: T) -> Json:
+def outcome[T](call: Callable[[T], Json], request: T) -> Json:
     try:
         return {"outcome": "done", **call(request)}
     except ValueError:

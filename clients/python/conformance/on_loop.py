@@ -18,7 +18,7 @@ class OnLoop:
     def __getattr__(self, name: str) -> Any:
         return lambda *args, **kwargs: self._resolve(getattr(self._client, name)(*args, **kwargs))
 
-    def with_review(self) -> "OnLoop":
+    def with_review(self) -> OnLoop:
         other = object.__new__(OnLoop)
         other._loop = self._loop
         other._client = self._client.with_review()

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 from urllib.parse import urlencode
 
 from shanraq._batcher import BATCH_TRANSFERS_MAX, Batcher, EncodedTransfer
@@ -18,7 +18,7 @@ from shanraq._config import FilePath, TokenSource, resolve_addresses, resolve_cr
 from shanraq._events import AsyncEventStream
 from shanraq._ids import IdIssuer
 from shanraq._pages import Records
-from shanraq._results import AccountReceipt, Receipt, TransferReceipt, create_request, refusal
+from shanraq._results import AccountReceipt, TransferReceipt, create_request, refusal
 from shanraq._retry import retry
 from shanraq._runtime import Runtime, Tasks
 from shanraq._transport import Request, Transport
@@ -61,8 +61,6 @@ from shanraq.models import (
     WebhookList,
 )
 
-T = TypeVar("T")
-Reply = TypeVar("Reply", bound=ResponseModel)
 Metadata = dict[str, Any]
 AccountAmounts = Mapping[int, int] | Mapping[str, int] | Mapping[int | str, int]
 """Amounts by account. An `int` key is an id, and a `str` key is an account number."""
@@ -582,13 +580,15 @@ class AsyncClient:
     def _deadline(self) -> float:
         return time.monotonic() + self._deadline_s
 
-    async def _read(self, path: str, reply: type[Reply], body: RequestModel | None = None) -> Reply:
+    async def _read[Reply: ResponseModel](
+        self, path: str, reply: type[Reply], body: RequestModel | None = None
+    ) -> Reply:
         request = Request(
             "POST" if body else "GET", path, reply.model_validate, encode(body) if body else None
         )
         return await self._transport.read(request, self._deadline())
 
-    async def _write(self, request: Request[T], ids: Sequence[int], deadline: float) -> T:
+    async def _write[T](self, request: Request[T], ids: Sequence[int], deadline: float) -> T:
         try:
             return await self._transport.write(replace(request, review=self._review), ids, deadline)
         except (NotDone, Unknown) as error:
@@ -597,7 +597,7 @@ class AsyncClient:
                 raise Waiting(problem.proposal, ids, problem) from None
             raise
 
-    async def _change(
+    async def _change[Reply: ResponseModel](
         self, path: str, reply: type[Reply], body: RequestModel | None = None, *, is_idempotent: bool = False
     ) -> Reply:
         encoded = encode(body) if body else None
@@ -614,7 +614,7 @@ class AsyncClient:
         request = Request("POST", route.format(original), Booking.model_validate, body, idempotency_key=key)
         return await self._write(request, [] if id is None else [int(id)], deadline)
 
-    async def _create(
+    async def _create[Receipt: (AccountReceipt, TransferReceipt)](
         self, collection: str, receipt_type: type[Receipt], items: Sequence[Item], key: str | None
     ) -> list[Receipt]:
         if not items:

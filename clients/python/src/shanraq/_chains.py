@@ -6,7 +6,7 @@ So does a different chain with the same first member, and only the stored record
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 
-from shanraq._results import Receipt
+from shanraq._results import AccountReceipt, TransferReceipt
 from shanraq._values import decode, encode
 from shanraq.errors import NotDone
 from shanraq.models import NewAccount, NewTransfer, StoredAccount, StoredTransfer
@@ -52,7 +52,7 @@ async def assign_ids(items: Sequence[Item], new_id: Callable[[int | None], Await
     return ids
 
 
-async def resolve_replays(
+async def resolve_replays[Receipt: (AccountReceipt, TransferReceipt)](
     items: Sequence[Item],
     receipts: list[Receipt],
     lookup: Callable[[list[int]], Awaitable[Mapping[int, Record]]],

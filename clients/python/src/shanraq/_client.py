@@ -3,41 +3,37 @@
 import copy
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
 from functools import wraps
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 
 from shanraq._async_client import AsyncClient
 from shanraq._config import FilePath
 from shanraq._events import AsyncEventStream, EventStream
 from shanraq._runtime import Threads, run_blocking
 
-P = ParamSpec("P")
-T = TypeVar("T")
-R = TypeVar("R")
-
 
 class _Operations(AsyncClient):
     _runtime = Threads
 
 
-def _adapt(
+def _adapt[**P, T, R](
     method: Callable[Concatenate[AsyncClient, P], T], convert: Callable[[T], R]
-) -> Callable[Concatenate["Client", P], R]:
+) -> Callable[Concatenate[Client, P], R]:
     @wraps(method)
-    def adapted(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def adapted(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return convert(method(self._operations, *args, **kwargs))
 
     return adapted
 
 
-def _blocking(
+def _blocking[**P, T](
     method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate["Client", P], T]:
+) -> Callable[Concatenate[Client, P], T]:
     return _adapt(method, run_blocking)
 
 
-def _iterating(
+def _iterating[**P, T](
     method: Callable[Concatenate[AsyncClient, P], AsyncIterator[T]],
-) -> Callable[Concatenate["Client", P], Iterator[T]]:
+) -> Callable[Concatenate[Client, P], Iterator[T]]:
     async def next_of(records: AsyncIterator[T]) -> T | None:
         return await anext(records, None)
 

@@ -2,16 +2,13 @@
 
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
-from typing import Generic, Self, TypeVar
+from typing import Self
 
 from shanraq._values import RequestModel
 from shanraq.models import AccountPage, PaymentPage, TransferPage
 
-T = TypeVar("T")
-Page = TypeVar("Page", bound=AccountPage | PaymentPage | TransferPage)
 
-
-class Records(Generic[Page, T]):
+class Records[Page: AccountPage | PaymentPage | TransferPage, T]:
     """Unlike an async generator, this never registers with an event loop, so `Client` can use it too."""
 
     def __init__(

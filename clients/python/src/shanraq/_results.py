@@ -1,7 +1,7 @@
 """The results of creating accounts and transfers, each with the id that it belongs to."""
 
 from collections.abc import Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from shanraq._transport import Request
 from shanraq._values import U128
@@ -52,10 +52,7 @@ class TransferReceipt(TransferResult):
         return self.result.startswith("exists_with_different_")
 
 
-Receipt = TypeVar("Receipt", AccountReceipt, TransferReceipt)
-
-
-def create_request(
+def create_request[Receipt: (AccountReceipt, TransferReceipt)](
     collection: str,
     receipt_type: type[Receipt],
     ids: Sequence[int | None],

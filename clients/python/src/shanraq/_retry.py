@@ -9,12 +9,9 @@ import random
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from shanraq.errors import Invalid, NotDone, Refused, ShanraqError, Unknown
 from shanraq.models import Problem
-
-T = TypeVar("T")
 
 BACKOFF_FIRST_S = 0.025
 BACKOFF_MAX_S = 1.0
@@ -40,7 +37,7 @@ class Failure:
         return self.had_no_effect and self.problem is not None and self.problem.status == 401
 
 
-async def retry(
+async def retry[T](
     attempt: Callable[[], Awaitable[T | Failure]],
     deadline: float,
     sleep: Callable[[float], Awaitable[None]],

@@ -9,17 +9,16 @@ import ssl
 import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from shanraq._async_connection import AsyncConnection
 from shanraq._config import Address
 from shanraq._connection import Connection
 
-T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, None]]
 
 
-def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_blocking[T](coroutine: Coroutine[Any, Any, T]) -> T:
     try:
         coroutine.send(None)
     except StopIteration as finished:
@@ -54,7 +53,7 @@ class Threads:
         raise TypeError("an asynchronous token callback needs AsyncClient")
 
     def spawn(self, work: Work) -> bool:
-        """Returns False if no thread can start, as in Python 3.12 after the main thread has ended."""
+        """Returns False if no thread can start, as during interpreter shutdown."""
         try:
             threading.Thread(target=lambda: run_blocking(work()), name="shanraq-batcher", daemon=True).start()
         except RuntimeError:

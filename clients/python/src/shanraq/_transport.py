@@ -10,7 +10,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from http.client import HTTPException
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from shanraq._async_connection import AsyncConnection
 from shanraq._config import Address, TokenSource
@@ -21,8 +21,6 @@ from shanraq._runtime import Runtime
 from shanraq._values import decode
 from shanraq.models import Problem
 
-T = TypeVar("T")
-
 IDEMPOTENCY_KEY_REUSED = "API-0015"
 # Each request in flight needs a connection of its own, so further calls wait for their turn.
 REQUESTS_MAX = 64
@@ -31,7 +29,7 @@ REQUEST_TIMEOUT_MAX_S = 300
 
 
 @dataclass(frozen=True)
-class Request(Generic[T]):
+class Request[T]:
     method: str
     path: str
     parse: Callable[[Any], T]
@@ -79,10 +77,10 @@ class Transport(ProcessLocal):
                 while connections:
                     connections.pop().close()
 
-    async def read(self, request: Request[T], deadline: float) -> T:
+    async def read[T](self, request: Request[T], deadline: float) -> T:
         return await retry(lambda: self._attempt_in_turn(request, deadline), deadline, self.runtime.sleep)
 
-    async def write(self, request: Request[T], ids: Sequence[int], deadline: float) -> T:
+    async def write[T](self, request: Request[T], ids: Sequence[int], deadline: float) -> T:
         return await retry(
             lambda: self._attempt_in_turn(request, deadline),
             deadline,
@@ -91,7 +89,7 @@ class Transport(ProcessLocal):
             is_idempotent=request.is_idempotent,
         )
 
-    async def _attempt_in_turn(self, request: Request[T], deadline: float) -> T | Failure:
+    async def _attempt_in_turn[T](self, request: Request[T], deadline: float) -> T | Failure:
         # A token callback may use this client, so it runs first.
         if isinstance(token := await self.token(deadline), Failure):
             return token
@@ -113,7 +111,7 @@ class Transport(ProcessLocal):
         except (OSError, ValueError) as error:
             return Failure(f"cannot get credentials: {_describe(error)}", had_no_effect=True)
 
-    async def attempt(
+    async def attempt[T](
         self, request: Request[T], deadline: float, cancellation: Cancellation | None = None
     ) -> T | Failure:
         """Sends the request once, with the caller's token."""
@@ -121,7 +119,7 @@ class Transport(ProcessLocal):
             return token
         return await self.attempt_with(token, request, deadline, cancellation)
 
-    async def attempt_with(
+    async def attempt_with[T](
         self,
         token: str | None,
         request: Request[T],
@@ -146,7 +144,7 @@ class Transport(ProcessLocal):
                 self._current = (index + 1) % len(self._addresses)
         return outcome
 
-    async def _send(
+    async def _send[T](
         self,
         address: Address,
         request: Request[T],

@@ -1,7 +1,5 @@
 # Generated from openapi/shanraq.json by generate.sh. Do not edit.
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from pydantic import ConfigDict

@@ -83,7 +83,7 @@ class Run:
             ]
             place = "".join(f" ({Path(frame.filename).name}:{frame.lineno})" for frame in frames)
             self._report("FAILED", case.__name__, f"{error}{place}")
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             self._report(
                 "FAILED", case.__name__, f"a response breaks the driver protocol\n{traceback.format_exc()}"
             )

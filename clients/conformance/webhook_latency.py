@@ -29,7 +29,7 @@ class Endpoint:
                     latency_ns = time.time_ns() - int(event["data"]["transfer"]["timestamp"])
                     self.latencies_ms.setdefault(event["id"], latency_ns / 1e6)
                 self.has_news.set()
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             writer.close()
 
     async def wait_for(self, count: int) -> None:

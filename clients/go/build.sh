@@ -20,7 +20,7 @@ cp -r conformance examples "$out/project"
 
 cd "$out/project"
 echo "module application" >go.mod
-go mod edit -go 1.26 -require shanraq@v0.0.0 -replace shanraq=../shanraq
+go mod edit -go 1.27 -require shanraq@v0.0.0 -replace shanraq=../shanraq
 go build -o "$out/driver" ./conformance
 go build -o bin/ ./examples/...
 

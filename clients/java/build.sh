@@ -9,6 +9,10 @@ cd "$(dirname "$0")"
 quick=-XX:TieredStopAtLevel=1
 export MAVEN_OPTS="$quick ${MAVEN_OPTS:-}"
 
+# Applications often choose Jackson's version. Compiling against the oldest supported series keeps newer methods out.
+rm -rf target
+mvn --batch-mode --quiet -Djackson.version=2.18.6 compile
+
 rm -rf target "$out/project"
 mvn --batch-mode --quiet spotless:check checkstyle:check install
 
@@ -23,5 +27,5 @@ launcher() {
         "$quick" "$PWD/target/classes:$PWD/target/dependency/*" "$2" >"$out/$1"
     chmod +x "$out/$1"
 }
-launcher driver 'exec "${run[@]}" Driver'
-launcher tutorial 'for program in FirstTransfer Outcomes Holds Paging Events; do "${run[@]}" "$program"; done'
+launcher driver 'exec "${run[@]}" conformance.Driver'
+launcher tutorial 'for program in FirstTransfer Outcomes Holds Paging Events; do "${run[@]}" "examples.$program"; done'

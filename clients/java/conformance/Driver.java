@@ -1,3 +1,5 @@
+package conformance;
+
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.databind.DeserializationFeature;
@@ -198,18 +200,20 @@ public final class Driver {
     var ids = reply.putArray("ids");
     for (var payment : client.payments(request.get("reference").asText()).toList()) {
       states.add(payment.state());
-      ids.add(payment.legs().get(0).id().toString());
+      ids.add(payment.legs().getFirst().id().toString());
     }
   }
 
   private void transactionState(JsonNode request, ObjectNode reply) {
     var legs = client.getTransaction(number(request.get("id"))).transfers();
-    reply.put("state", client.getPayment(legs.get(0).id()).state());
+    reply.put("state", client.getPayment(legs.getFirst().id()).state());
   }
 
   private void transactionTotals(JsonNode request, ObjectNode reply) {
     var stored = client.getTransaction(number(request.get("id")));
-    reply.put("state", stored.state()).setAll(JSON.<ObjectNode>valueToTree(stored.totals().get(0)));
+    reply
+        .put("state", stored.state())
+        .setAll(JSON.<ObjectNode>valueToTree(stored.totals().getFirst()));
   }
 
   private static void setOverdraft(Client client, JsonNode request, ObjectNode reply) {
@@ -290,7 +294,7 @@ public final class Driver {
       var events = Webhooks.verify(List.of(request.get("secret").asText()), headers, body);
       var ids = reply.put("valid", true).putArray("ids");
       events.forEach(event -> ids.add(event.id()));
-    } catch (WebhookException | IllegalArgumentException e) {
+    } catch (WebhookException | IllegalArgumentException _) {
       reply.put("valid", false);
     }
     return reply;
@@ -304,19 +308,20 @@ public final class Driver {
     var reply = JSON.createObjectNode().put("outcome", "done");
     try {
       call.accept(reply);
-    } catch (IllegalArgumentException e) {
+    } catch (IllegalArgumentException _) {
       reply.put("outcome", "not_done");
     } catch (ShanraqException e) {
       reply.put("outcome", e instanceof UnknownException ? "unknown" : "not_done");
       e.ids().stream().findFirst().ifPresent(id -> reply.put("id", id.toString()));
-      if (e instanceof RefusedException refused) {
-        reply.put("result", refused.result());
-        reply.put("conflict", refused.isConflict());
-        reply.put("new_id_required", refused.newIdRequired());
-      } else if (e instanceof WaitingException waiting) {
-        reply.put("proposal", waiting.proposal());
-      } else if (e instanceof InvalidException invalid) {
-        reply.put("status", invalid.problem().status());
+      switch (e) {
+        case RefusedException refused -> {
+          reply.put("result", refused.result());
+          reply.put("conflict", refused.isConflict());
+          reply.put("new_id_required", refused.newIdRequired());
+        }
+        case WaitingException waiting -> reply.put("proposal", waiting.proposal());
+        case InvalidException invalid -> reply.put("status", invalid.problem().status());
+        default -> {}
       }
     }
     return reply;

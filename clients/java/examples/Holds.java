@@ -1,16 +1,17 @@
+package examples;
+
 import shanraq.client.Client;
 import shanraq.client.model.CreateRefund;
 import shanraq.client.model.NewTransfer;
 
 /** Holds 10.00 EUR for an hour, captures 9.00 EUR and refunds 4.00 EUR. */
 public class Holds {
-  /** Runs the example. */
-  public static void main(String[] args) {
+  void main() {
     var ledger = new Client();
     var card = new NewTransfer().debitAccountId(2).creditAccountId(1).ledger(978).code(3);
     var hold = ledger.hold(card.amount(1000).timeout(3600));
     var capture = ledger.capture(new NewTransfer().pendingId(hold.id()).amount(900));
     var refund = ledger.refund(capture.id(), new CreateRefund().amount(400));
-    System.out.println("Refunded " + refund.amount());
+    IO.println("Refunded " + refund.amount());
   }
 }

@@ -1,3 +1,5 @@
+package examples;
+
 import shanraq.client.Client;
 import shanraq.client.NotDoneException;
 import shanraq.client.RefusedException;
@@ -7,8 +9,7 @@ import shanraq.client.model.NewTransfer;
 
 /** Tries to pay from an empty account that cannot be overdrawn. */
 public class Outcomes {
-  /** Runs the example. */
-  public static void main(String[] args) {
+  void main() {
     var ledger = new Client();
     var account = new NewAccount().ledger(978).code(20).flags("debits_must_not_exceed_credits");
     var empty = ledger.createAccount(account).id();
@@ -16,13 +17,13 @@ public class Outcomes {
     var payment = new NewTransfer().id(id).debitAccountId(empty).creditAccountId(1);
     try {
       ledger.transfer(payment.amount(500).ledger(978).code(2));
-      System.out.println("Paid");
+      IO.println("Paid");
     } catch (RefusedException e) {
-      System.out.println("Refused: " + e.reason() + ", new id required: " + e.newIdRequired());
+      IO.println("Refused: " + e.reason() + ", new id required: " + e.newIdRequired());
     } catch (NotDoneException e) {
-      System.out.println("Not paid: " + e.getMessage());
+      IO.println("Not paid: " + e.getMessage());
     } catch (UnknownException e) {
-      System.out.println("Send it again later with the id " + e.ids().get(0));
+      IO.println("Send it again later with the id " + e.ids().getFirst());
     }
   }
 }

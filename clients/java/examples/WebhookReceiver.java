@@ -1,3 +1,5 @@
+package examples;
+
 import com.sun.net.httpserver.HttpServer;
 import java.io.IOException;
 import java.net.InetSocketAddress;
@@ -7,8 +9,7 @@ import shanraq.client.Webhooks;
 
 /** Receives webhooks until it is stopped. */
 public class WebhookReceiver {
-  /** Runs the example. */
-  public static void main(String[] args) throws IOException {
+  void main() throws IOException {
     var secrets = List.of(System.getenv("WEBHOOK_SECRET"));
     var server = HttpServer.create(new InetSocketAddress("127.0.0.1", 8080), 0);
     server.createContext(
@@ -17,10 +18,10 @@ public class WebhookReceiver {
           var body = exchange.getRequestBody().readNBytes(16 << 20);
           try {
             for (var event : Webhooks.verify(secrets, exchange.getRequestHeaders(), body)) {
-              System.out.println(event.id() + " " + event.type());
+              IO.println(event.id() + " " + event.type());
             }
             exchange.sendResponseHeaders(204, -1);
-          } catch (WebhookException e) {
+          } catch (WebhookException _) {
             exchange.sendResponseHeaders(400, -1);
           }
           exchange.close();

@@ -45,12 +45,7 @@ final class Batcher {
   private static final int SENDERS_MAX = 64;
 
   private static final Executor THREADS =
-      Executors.newCachedThreadPool(
-          task -> {
-            var thread = new Thread(task, "shanraq-batcher");
-            thread.setDaemon(true);
-            return thread;
-          });
+      Executors.newCachedThreadPool(Thread.ofPlatform().name("shanraq-batcher").daemon().factory());
 
   private static final class Entry {
     final String token;
@@ -107,7 +102,7 @@ final class Batcher {
   TransferResult attempt(ObjectNode transfer, Deadline deadline) throws Failure {
     boolean alone = Json.hasFlag(transfer, "linked") || Json.hasFlag(transfer, "imported");
     return alone
-        ? transport.send(request(List.of(transfer)), deadline).results().get(0)
+        ? transport.send(request(List.of(transfer)), deadline).results().getFirst()
         : share(transfer, deadline);
   }
 
@@ -137,7 +132,7 @@ final class Batcher {
       throw new Failure("the deadline passed before the request was sent", false, null);
     }
     synchronized (this) {
-      queues.computeIfAbsent(entry.token, token -> new ArrayDeque<>()).add(entry);
+      queues.computeIfAbsent(entry.token, _ -> new ArrayDeque<>()).add(entry);
       startSender(SENDERS_FOR_ONE_TOKEN + queues.size() - 1);
     }
     try {
@@ -218,7 +213,7 @@ final class Batcher {
     var latest =
         batch.stream().map(it -> it.deadline).max(Comparator.comparing(Deadline::remaining));
     try {
-      var token = batch.get(0).token;
+      var token = batch.getFirst().token;
       var results = transport.send(request(transfers), token, latest.orElseThrow()).results();
       for (int i = 0; i < batch.size(); i++) {
         batch.get(i).result.complete(results.get(i));
@@ -282,7 +277,7 @@ final class Batcher {
     if (batch.stream().flatMap(Entry::namedIds).noneMatch(id -> id.testBit(127))) {
       return List.of();
     }
-    var shards = ids.knownShards(batch.get(0).token, deadline);
+    var shards = ids.knownShards(batch.getFirst().token, deadline);
     var groups = batch.stream().collect(groupingBy(entry -> entry.owners(shards)));
     return groups.size() > 1 ? List.copyOf(groups.values()) : List.of();
   }

@@ -69,7 +69,7 @@ final class Call {
       long jitterMs = ThreadLocalRandom.current().nextLong(backoffMs / 2);
       Thread.sleep(Math.min(minimumMs + jitterMs, availableMs));
       return true;
-    } catch (InterruptedException e) {
+    } catch (InterruptedException _) {
       Thread.currentThread().interrupt();
       return false;
     }

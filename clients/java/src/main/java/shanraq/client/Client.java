@@ -131,7 +131,7 @@ public final class Client {
 
   /** Creates an account unless the same one exists, or throws {@link RefusedException}. */
   public AccountResult createAccount(NewAccount account) {
-    var result = createAccounts(List.of(account)).get(0);
+    var result = createAccounts(List.of(account)).getFirst();
     if (!isDone(result.result())) {
       throw new RefusedException(result.result(), null, null, List.of(result.id()));
     }
@@ -492,7 +492,7 @@ public final class Client {
 
   private TransferResult submit(NewTransfer transfer, String flag) {
     var deadline = deadline();
-    var body = records(List.of(transfer), deadline).get(0);
+    var body = records(List.of(transfer), deadline).getFirst();
     if (flag != null && !Json.hasFlag(body, flag)) {
       body.withArrayProperty("flags").add(flag);
     }
@@ -501,7 +501,7 @@ public final class Client {
         idempotencyKey == null && !review
             ? Call.run(
                 Kind.IDEMPOTENT, Json.ids(sent), deadline, () -> batcher.attempt(body, deadline))
-            : write(sent, Batcher.request(sent), deadline).results().get(0);
+            : write(sent, Batcher.request(sent), deadline).results().getFirst();
     var id = adoptId(body, result.id());
     if (!isDone(result.result())) {
       throw new RefusedException(result.result(), result.reason(), result.refusedBy(), List.of(id));

@@ -91,7 +91,7 @@ final class Failure extends Exception {
     try {
       var time = ZonedDateTime.parse(header, DateTimeFormatter.RFC_1123_DATE_TIME);
       return Duration.between(Instant.now(), time.toInstant());
-    } catch (DateTimeParseException e) {
+    } catch (DateTimeParseException _) {
       return Duration.ZERO;
     }
   }

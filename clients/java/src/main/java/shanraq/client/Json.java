@@ -50,7 +50,7 @@ final class Json {
             .readValue(json);
       }
       return MAPPER.readValue(json, type);
-    } catch (IOException e) {
+    } catch (IOException _) {
       return null;
     }
   }
@@ -97,7 +97,7 @@ final class Json {
               throws IOException {
             try {
               return parser.getNumberValueExact();
-            } catch (NumberFormatException e) {
+            } catch (NumberFormatException _) {
               // An exponent beyond BigDecimal's range must not make a whole page unreadable.
               return new RawValue(parser.getText());
             }

@@ -52,14 +52,13 @@ public final class Options {
 
   /** Authenticates with the API key in a file, which is read for every attempt. */
   public Options keyFile(Path file) {
-    return token(
-        () -> {
-          try {
-            return Files.readString(file).replace("\uFEFF", ""); // A byte order mark.
-          } catch (IOException e) {
-            throw new UncheckedIOException("cannot read the key file " + file, e);
-          }
-        });
+    return token(() -> {
+      try {
+        return Files.readString(file).replace("\uFEFF", ""); // A byte order mark.
+      } catch (IOException e) {
+        throw new UncheckedIOException("cannot read the key file " + file, e);
+      }
+    });
   }
 
   /**
@@ -112,7 +111,7 @@ public final class Options {
         throw new IllegalArgumentException(message);
       }
       return url;
-    } catch (URISyntaxException e) {
+    } catch (URISyntaxException _) {
       throw new IllegalArgumentException(message);
     }
   }

@@ -67,7 +67,7 @@ public final class Webhooks {
       mac.init(new SecretKeySpec(key, "HmacSHA256"));
       mac.update(prefix.getBytes(UTF_8));
       return "v1," + Base64.getEncoder().encodeToString(mac.doFinal(body));
-    } catch (GeneralSecurityException | IllegalArgumentException e) {
+    } catch (GeneralSecurityException | IllegalArgumentException _) {
       throw new IllegalArgumentException("a webhook secret must be whsec_ followed by Base64");
     }
   }

@@ -25,7 +25,7 @@ func main() {
 	wallet := shanraq.NewAccount{
 		Id: shanraq.PtrString("102"), Ledger: 1, Code: 10,
 		Flags:    []string{"debits_must_not_exceed_credits"},
-		Metadata: map[string]interface{}{"customer": "K-17"},
+		Metadata: map[string]any{"customer": "K-17"},
 	}
 	accounts := shanraq.CreateAccounts{Accounts: []shanraq.NewAccount{bank, wallet}}
 	opened, _, err := ledger.CreateAccounts(ctx).CreateAccounts(accounts).Execute()

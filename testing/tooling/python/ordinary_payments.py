@@ -1,6 +1,7 @@
 """Prints 10,000 generated ordinary payments as CSV, for measuring the false alerts of screening.
 
 Names, streets and towns come from Faker and Mimesis; see screening.in. Even rows are for tuning.
+Set PYTHONHASHSEED to get the same rows in every run.
 """
 
 import csv

@@ -99,7 +99,7 @@ impl Witness {
         let log = fs::read_to_string(self.directory.path().join("log")).unwrap();
         let key = log
             .lines()
-            .find_map(|line| line.split_once("vkey="))
+            .find_map(|line| line.split_once("vkeys="))
             .unwrap()
             .1
             .trim_matches('"');

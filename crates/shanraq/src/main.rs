@@ -23,6 +23,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::LazyLock;
+// Only its features are needed; see Cargo.toml.
+use subtle as _;
 
 /// Packaging reads the release number as the second word of `--version`.
 static VERSION: LazyLock<String> =

@@ -62,7 +62,7 @@ impl Toolchain {
             Self::Python => from_conda("cpython", "python=3.15.1")?,
             Self::Go => download_go(&from_conda("go", "go-nocgo=1.26.3")?)?,
             Self::NodeJs => from_conda("nodejs", "nodejs=26.10.0")?,
-            Self::Java => from_conda("openjdk", "openjdk=25.0.2")?,
+            Self::Java => with_system_trust_store(from_conda("openjdk", "openjdk=25.0.2")?)?,
             Self::Maven => download_maven(&from_conda("older-maven", "maven=3.9.16")?)?,
         }))
     }
@@ -91,6 +91,19 @@ fn parse_version(text: &str) -> Option<(u32, u32)> {
     let mut numbers = from_first_digit.split(|c: char| !c.is_ascii_digit());
     let major = numbers.next()?.parse().ok()?;
     Some((major, numbers.next().and_then(|it| it.parse().ok()).unwrap_or(0)))
+}
+
+/// Makes a JDK trust the certificates that Debian's own JDKs trust, such as that of a company's proxy.
+fn with_system_trust_store(bin_directory: PathBuf) -> Result<PathBuf> {
+    let system = Path::new("/etc/ssl/certs/java/cacerts");
+    let own = bin_directory.join("../lib/jvm/lib/security/cacerts");
+    if system.exists() && !own.is_symlink() {
+        run(Command::new("ln")
+            .args(["--symbolic", "--force"])
+            .arg(system)
+            .arg(own))?;
+    }
+    Ok(bin_directory)
 }
 
 /// Lets conda-forge's older Go download the required one, and returns the directory of its programs.

@@ -1,6 +1,7 @@
 // JSON with exact numbers.
 
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 // TypeScript's library does not declare JSON.rawJSON.
 const { rawJSON } = JSON as JSON & { rawJSON: (text: string) => unknown };
@@ -32,6 +33,10 @@ function exactNumber(text: string): number | bigint | JsonNumber {
 
 /** Like `JSON.parse`, but returns a bigint or a JsonNumber for each number that would otherwise change. */
 export function parse(text: string): unknown {
+  // A reviver is several times slower than a plain parse, and most text needs none.
+  const plain: unknown = JSON.parse(text);
+  const tokens = text.match(STRING_OR_NUMBER) ?? [];
+  if (tokens.every((token) => token.startsWith('"') || typeof exactNumber(token) === "number")) return plain;
   return JSON.parse(text, (_, value: unknown, context?: { source: string }) =>
     typeof value === "number" && context ? exactNumber(context.source) : value,
   );

@@ -56,6 +56,11 @@ pub(super) const BANS: &[Ban] = &[
         forbidden: &["backup", "election", "member", "monitor", "rollout", "topology"],
     },
     Ban {
+        reason: "an edit in the importer must not rebuild it",
+        packages: &["api", "backup", "gateway"],
+        forbidden: &["payments"],
+    },
+    Ban {
         reason: "it serves no HTTP",
         packages: &["archive", "compliance-jobs", "connect", "election", "etcd", "gateway", "live-settings",
             "postgres-failover", "privacy", "traces", "wire"],
@@ -86,6 +91,6 @@ pub(super) const BANS: &[Ban] = &[
 /// Source folders whose modules form layers, from the bottom up. A module uses only earlier layers, not its own.
 #[rustfmt::skip]
 pub(super) const LAYERS: &[(&str, &[&[&str]])] = &[
-    ("crates/banking/payments/src", &[&["model"], &["readers"], &["planning"], &["booking"], &["reports"], &["demo"], &["fuzz"]]),
+    ("crates/banking/payments/src", &[&["readers"], &["planning"], &["booking"], &["reports"], &["demo"], &["fuzz"]]),
     ("crates/serving/api/src", &[&["error", "operations"], &["service"], &["views"], &["middleware", "events"], &["rest", "grpc"], &["server"]]),
 ];

@@ -1,7 +1,7 @@
 //! Fuzzing entry points. They must return without panicking for any input.
 
 use crate::demo;
-use crate::model::Mapping;
+use payment_model::Mapping;
 
 /// Parses the bytes as pain.001 and plans the payments, discarding the result.
 pub fn fuzz_pain001(bytes: &[u8]) {
@@ -42,6 +42,6 @@ pub fn fuzz_mapping(bytes: &[u8]) {
     }
 }
 
-fn demo_mapping() -> Result<Mapping, crate::model::PaymentsError> {
+fn demo_mapping() -> Result<Mapping, payment_model::PaymentsError> {
     Mapping::parse(demo::MAPPING_TOML, "demo")
 }

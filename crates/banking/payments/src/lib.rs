@@ -6,19 +6,19 @@
 //! It must not use the network, a clock or randomness: it reaches the ledger through [`LedgerPort`] and
 //! [`StatementPort`], and takes the time as an argument. See `docs/how-to/import-payments.md`.
 //!
-//! The modules form layers, and each uses only those before it: `model`, `readers`, `planning`, `booking` and `reports`.
+//! The modules form layers, and each uses only those before it: `readers`, `planning`, `booking` and `reports`.
+//! The types that they share come from `payment-model`, and are re-exported here.
 
 mod booking;
 pub mod demo;
 mod fuzz;
-mod model;
 mod planning;
 mod readers;
 mod reports;
 
 pub use booking::*;
 pub use fuzz::{fuzz_csv, fuzz_mapping, fuzz_pain001, fuzz_payments};
-pub use model::*;
+pub use payment_model::*;
 pub use planning::*;
 pub use readers::*;
 pub use reports::*;

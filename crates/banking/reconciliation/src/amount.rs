@@ -1,6 +1,6 @@
 //! The exact, signed amounts of a statement, before the ledger's scale is known.
 
-use payments::{Decimal, format_minor};
+use payment_model::{Decimal, format_minor};
 use std::fmt;
 
 /// The decimal places that an [`Amount`] holds. ISO 20022 allows five.

@@ -11,11 +11,11 @@ use crate::memory;
 use crate::references::reference;
 use crate::statement::{bank_date, join_words};
 use crate::{Amount, Balance, Entry, Format, Statement, StatementError};
+use bank_files::text::{TextEncoding, TextReader};
+use bank_files::xml::{Cursor, Tag};
 use detail::{StatedDetail, read_detail};
 use jiff::civil::Date;
-use payments::text::{TextEncoding, TextReader};
-use payments::xml::{Cursor, Tag};
-use payments::{LocatedError, PaymentsError};
+use payment_model::{LocatedError, PaymentsError};
 use std::io::Read;
 
 type XmlResult<T = ()> = Result<T, PaymentsError>;

@@ -64,7 +64,7 @@ pub fn summarize(statements: &[Statement]) -> CheckReport {
 fn check(statement: &Statement) -> StatementCheck {
     let currency = statement.currency.as_deref();
     let decimals = currency
-        .and_then(payments::iso_currency)
+        .and_then(payment_model::iso_currency)
         .map_or(2, |currency| currency.minor_units);
     let text = |balance: &Option<Balance>| balance.as_ref().map(|balance| balance.amount.to_text(decimals));
     let mut problems: Vec<String> = balance_problem(statement, decimals).into_iter().collect();

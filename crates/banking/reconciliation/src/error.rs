@@ -1,7 +1,7 @@
 //! The errors of this crate. Each has a stable code. Text from a file is quoted with its control characters
 //! escaped.
 
-use payments::{LocatedError, PaymentsError};
+use payment_model::{LocatedError, PaymentsError};
 
 /// Why a file cannot be read. No statement of such a file is returned.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -9,9 +9,9 @@ mod zip;
 use crate::memory;
 use crate::mt940::TextSurvey;
 use crate::{Statement, StatementError, camt, mt940};
+use bank_files::text::TextEncoding;
 use flate2::Crc;
 use flate2::read::{DeflateDecoder, GzEncoder, MultiGzDecoder};
-use payments::text::TextEncoding;
 use std::io::{self, Read, Seek, SeekFrom};
 
 /// The size limit of [`read_statements`], both before and after decompression.

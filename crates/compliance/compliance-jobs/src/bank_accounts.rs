@@ -8,7 +8,7 @@
 use controls_state::compliance::Compliance;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX};
 use node::{AccountView, Node, Withheld};
-use payments::account_names::{clearing_owner, identification, is_derived};
+use payment_model::account_names::{clearing_owner, identification, is_derived};
 use std::collections::BTreeSet;
 
 /// The bank's accounts, as one batch needs them. An account that cannot be classified counts as the bank's, which

@@ -46,7 +46,7 @@ pub struct Enforcer {
     pub(crate) account_cache: AccountCache,
     pub(crate) durability_cache: DurabilityCache,
     pub(crate) mapping_zone: crate::time_zone::MappingZoneCache,
-    pub(crate) parsed_mapping: Mutex<Option<(ledger::TimestampNs, payments::Mapping)>>,
+    pub(crate) parsed_mapping: Mutex<Option<(ledger::TimestampNs, payment_model::Mapping)>>,
     pub(crate) trail: Arc<audit::Trail>,
     pub(crate) compliance: Arc<compliance_jobs::Service>,
     pub(crate) privacy: Arc<privacy::Service>,

@@ -5,7 +5,7 @@ use crate::writes::payment_files::MAPPING_KEY;
 use crate::{AuthError, Enforcer};
 use ledger::TimestampNs;
 use node::ReadError;
-use payments::{Mapping, PaymentsError};
+use payment_model::{Mapping, PaymentsError};
 use records::Collection;
 use std::sync::PoisonError;
 

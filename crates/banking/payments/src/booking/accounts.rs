@@ -8,14 +8,14 @@
 //! account. If accounts with that code have opening balances, the bank opens them explicitly and an unknown
 //! account is an error. Otherwise payments open accounts on first use.
 
-use crate::model::ids::{self};
-use crate::model::port::{check_result_count, split_requests};
-use crate::model::{
-    AccountKind, AccountNumber, LedgerPort, MappedAccount, NewAccount, NumberState, PaymentsError, Reason,
-};
 use crate::planning::directory_reader::DirectoryReader;
 use ledger::{
     Account, AccountFlags, AccountId, Amount, Code, CreateAccountResult, EVENTS_PER_REQUEST_MAX, TransferId,
+};
+use payment_model::ids::{self};
+use payment_model::port::{check_result_count, split_requests};
+use payment_model::{
+    AccountKind, AccountNumber, LedgerPort, MappedAccount, NewAccount, NumberState, PaymentsError, Reason,
 };
 use std::collections::{HashMap, HashSet};
 
@@ -356,7 +356,7 @@ fn metadata_of(new_account: &NewAccount) -> serde_json::Value {
 
 fn number_of(new_account: &NewAccount) -> Option<AccountNumber> {
     let metadata = metadata_of(new_account);
-    let account = crate::model::AccountRef::parse(metadata["account"].as_str()?).ok()?;
+    let account = payment_model::AccountRef::parse(metadata["account"].as_str()?).ok()?;
     Some(AccountNumber::new(&account, metadata["currency"].as_str()?))
 }
 
@@ -367,7 +367,7 @@ fn with_name(definition: &NewAccount, name: Option<&str>) -> NewAccount {
         let mut metadata = metadata_of(definition);
         metadata["name"] = name
             .chars()
-            .take(crate::model::port::NAME_CHARS_MAX)
+            .take(payment_model::port::NAME_CHARS_MAX)
             .collect::<String>()
             .into();
         named.metadata = Some(metadata.to_string());

@@ -5,14 +5,14 @@
 //! [`LedgerPort::authorize_transfers`] predicts a denial.
 
 use crate::booking::accounts::display_name;
-use crate::model::{
-    AccountNumber, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, NumberState,
-    PortError, StoredTransfer,
-};
 use ledger::{
     Account, AccountFlags, AccountId, AccountReply, Balances, Code, CreateAccountResult,
     CreateTransferResult, DescribeLedgerResult, LedgerDescription, TimestampNs, Transfer, TransferFlags,
     TransferId, TransferReply,
+};
+use payment_model::{
+    AccountNumber, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, NumberState,
+    PortError, StoredTransfer,
 };
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -39,7 +39,7 @@ impl<'p> DryRun<'p> {
     pub fn new(ledger: &'p mut dyn LedgerPort, now: jiff::Timestamp) -> Self {
         Self {
             ledger,
-            now: crate::model::calendar::to_ledger_time(now),
+            now: payment_model::calendar::to_ledger_time(now),
             accounts: HashMap::new(),
             opened_by_code: HashMap::new(),
             announcements: Vec::new(),

@@ -12,11 +12,6 @@
 //! [`DryRun`](crate::booking::DryRun).
 
 use crate::booking::run::BookingPass;
-use crate::model::calendar::Calendar;
-use crate::model::{
-    BatchReport, DuplicatePolicy, ImportReport, LedgerPort, Mapping, PaymentFile, PaymentReport,
-    PaymentsError, Progress,
-};
 use crate::planning::ImportOptions;
 use crate::planning::directory_reader::DirectoryReader;
 use crate::planning::existing::find_existing_payments;
@@ -24,6 +19,11 @@ use crate::planning::options::ImportContext;
 use crate::planning::outline::FileOutline;
 use crate::readers::parsed_file::ParsedOnce;
 use ledger::{DescribeLedgerResult, LedgerId};
+use payment_model::calendar::Calendar;
+use payment_model::{
+    BatchReport, DuplicatePolicy, ImportReport, LedgerPort, Mapping, PaymentFile, PaymentReport,
+    PaymentsError, Progress,
+};
 use std::fmt;
 
 /// Receives the outcomes in file order. An error aborts the import.
@@ -138,7 +138,7 @@ pub struct ImportFailure {
     /// The cause.
     pub error: PaymentsError,
     /// The partial report, if booking had started. Payments without a response from the ledger are
-    /// [`Outcome::Pending`](crate::model::Outcome::Pending).
+    /// [`Outcome::Pending`](payment_model::Outcome::Pending).
     pub report: Option<Box<ImportReport>>,
 }
 

@@ -5,18 +5,18 @@
 
 use crate::booking::accounts::{AccountCache, AccountOpener};
 use crate::booking::import::describe_ledger;
-use crate::model::directory::Directory;
-use crate::model::outcome::rejected_outcome;
-use crate::model::port::{NAME_CHARS_MAX, check_result_count, split_requests};
-use crate::model::{
-    AccountNumber, AccountRef, AmountError, Currency, LedgerPort, LocatedError, MappedAccount, Mapping,
-    NewTransfer, Outcome, PaymentsError, Progress, Reason, Stage, UnmappedReason, ids,
-};
 use crate::planning::directory_reader::DirectoryReader;
 use crate::planning::resolve::look_up_transfers;
 use crate::readers::csv_reader;
 use crate::readers::csv_reader::{SkippedRows, Table, parse_signed_amount};
 use ledger::{AccountId, Amount, CreateTransferResult, Transfer, TransferId};
+use payment_model::directory::Directory;
+use payment_model::outcome::rejected_outcome;
+use payment_model::port::{NAME_CHARS_MAX, check_result_count, split_requests};
+use payment_model::{
+    AccountNumber, AccountRef, AmountError, Currency, LedgerPort, LocatedError, MappedAccount, Mapping,
+    NewTransfer, Outcome, PaymentsError, Progress, Reason, Stage, UnmappedReason, ids,
+};
 use std::collections::{BTreeSet, HashMap};
 
 const COLUMNS: &[&str] = &["account", "currency", "amount", "name"];
@@ -372,7 +372,7 @@ fn book_openings(
         check_result_count("transfers", transfers.len(), replies.len())?;
         for (plan, reply) in request.iter().zip(&replies) {
             let report = &mut reports[plan.report_index];
-            match crate::model::outcome::rejection_reason(reply.result) {
+            match payment_model::outcome::rejection_reason(reply.result) {
                 None if reply.result == CreateTransferResult::Exists => {
                     report.outcome = Outcome::AlreadySettled
                 }

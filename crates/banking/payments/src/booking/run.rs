@@ -8,23 +8,23 @@ use crate::booking::accounts::{AccountCache, AccountOpener};
 use crate::booking::import::describe_ledger;
 use crate::booking::submission::{Booking, Submission};
 use crate::booking::{ImportFailure, ReportSink};
-use crate::model::calendar::{Day, format_date_time, to_timestamp};
-use crate::model::uetr::normalize_uetr;
-use crate::model::{
-    BatchReport, DuplicatePolicy, ImportReport, LedgerPort, Outcome, OutcomeCounts, PaymentFile,
-    PaymentReport, PaymentsError, Progress, Reason, Stage, Suspicion, SuspicionKind,
-};
 use crate::planning::FuturePaymentPolicy;
 use crate::planning::findings::RowFindings;
 use crate::planning::fingerprint::MatchedTransfer;
 use crate::planning::options::ImportContext;
 use crate::planning::outline::FileOutline;
-use crate::planning::plan::provided_id;
 use crate::planning::resolve::IdConflict;
 use crate::planning::rows::{self, PaymentRow};
 use crate::planning::sorter::SortedRecords;
 use jiff::tz::TimeZone;
 use ledger::LedgerId;
+use payment_model::calendar::{Day, format_date_time, to_timestamp};
+use payment_model::references::provided_id;
+use payment_model::uetr::normalize_uetr;
+use payment_model::{
+    BatchReport, DuplicatePolicy, ImportReport, LedgerPort, Outcome, OutcomeCounts, PaymentFile,
+    PaymentReport, PaymentsError, Progress, Reason, Stage, Suspicion, SuspicionKind,
+};
 use std::collections::HashSet;
 
 pub(crate) struct BookingPass<'a> {

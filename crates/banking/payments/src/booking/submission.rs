@@ -5,9 +5,6 @@
 
 use crate::booking::accounts::AccountCache;
 use crate::booking::run::mark_already_stored;
-use crate::model::calendar::{encode_date, to_ledger_time};
-use crate::model::port::{check_result_count, split_requests};
-use crate::model::{LedgerPort, NewTransfer, Outcome, PaymentsError, Reason, ReviewState, rejection_reason};
 use crate::planning::id_prefix::{IdPrefix, IndependentPayments};
 use crate::planning::identity::failure_marker_id;
 use crate::planning::metadata::build_metadata;
@@ -16,6 +13,9 @@ use crate::planning::outline::FileOutline;
 use crate::planning::resolve::{Resolution, RowToResolve, UnusedId, resolve_ids};
 use crate::planning::rows::PaymentRow;
 use ledger::{Amount, CreateTransferResult, TimestampNs, Transfer, TransferFlags};
+use payment_model::calendar::{encode_date, to_ledger_time};
+use payment_model::port::{check_result_count, split_requests};
+use payment_model::{LedgerPort, NewTransfer, Outcome, PaymentsError, Reason, ReviewState, rejection_reason};
 use std::collections::BTreeMap;
 
 /// A row that is about to be sent to the ledger.

@@ -2,9 +2,9 @@
 
 use super::OPENING_CSV;
 use crate::booking::{InitialLabel, OpeningReport};
-use crate::model::calendar::to_ledger_time;
-use crate::model::{AccountKind, AccountRef, Mapping, NewTransfer, account_id};
 use ledger::{AccountId, Amount, Code, LedgerId, TimestampNs, Transfer, TransferFlags, TransferId};
+use payment_model::calendar::to_ledger_time;
+use payment_model::{AccountKind, AccountRef, Mapping, NewTransfer, account_id};
 use serde_json::json;
 
 const DAY_S: u32 = 86_400;

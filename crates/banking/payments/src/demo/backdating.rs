@@ -1,12 +1,12 @@
 //! A ledger wrapper that creates accounts and transfers in the past.
 
-use crate::model::{
-    AccountNumber, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, NumberState,
-    PortError, StoredTransfer,
-};
 use ledger::{
     Account, AccountFlags, AccountId, AccountReply, Code, DescribeLedgerResult, LedgerDescription,
     TimestampNs, TransferFlags, TransferId, TransferReply,
+};
+use payment_model::{
+    AccountNumber, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, NumberState,
+    PortError, StoredTransfer,
 };
 
 /// Gives new events the `imported` flag and consecutive past timestamps. The ledger accepts them only if it

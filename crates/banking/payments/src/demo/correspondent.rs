@@ -2,8 +2,8 @@
 //! except for a fee that the bank has not booked.
 
 use super::Activity;
-use crate::model::{Mapping, format_minor};
 use ledger::{AccountId, TimestampNs};
+use payment_model::{Mapping, format_minor};
 
 const DAY_NS: u64 = 86_400 * 1_000_000_000;
 const FEE_CENTS: i128 = 2_500;

@@ -4,12 +4,12 @@
 //! or credit. If there is no such history and the file uses the number with several branches, all of those
 //! rows are rejected.
 
-use crate::model::{
+use crate::planning::plan::PlannedTransfer;
+use ledger::AccountId;
+use payment_model::{
     AccountRef, Agent, BankMatch, Batch, Currency, LedgerPort, Mapping, Payment, PaymentsError, Reason,
     StatedAccount, StoredTransfer, parse_bic,
 };
-use crate::planning::plan::PlannedTransfer;
-use ledger::AccountId;
 use std::collections::HashMap;
 
 /// An account's latest transfers are searched for its branch: first a few, then many.

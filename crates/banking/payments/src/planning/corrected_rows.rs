@@ -1,10 +1,10 @@
 //! Recognizes a row and its correction within one file, by the keys of [`crate::planning::corrections`].
 
-use crate::model::uetr::uetr_reference;
 use crate::planning::corrections::message_key;
 use crate::planning::findings::Findings;
 use crate::planning::identity::{PaymentAttributes, hash};
 use crate::planning::sorter::{SortedRecords, Sorter};
+use payment_model::uetr::uetr_reference;
 use std::io;
 
 #[derive(Default)]

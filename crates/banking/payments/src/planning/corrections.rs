@@ -4,10 +4,6 @@
 //! the indexed `user_data_128` and `user_data_64`, which every release has written. A transfer that one row of
 //! the file already accounts for says nothing about the other rows.
 
-use crate::model::calendar::{Calendar, Day};
-use crate::model::port::HISTORY_VALUES_MAX;
-use crate::model::uetr::{spelling_references, uetr_reference};
-use crate::model::{HistoryKey, HistoryQuery, LedgerPort, PaymentsError, StoredTransfer};
 use crate::planning::findings::{Findings, Relation};
 use crate::planning::fingerprint::MatchedTransfer;
 use crate::planning::identity::{PaymentAttributes, hash};
@@ -15,6 +11,10 @@ use crate::planning::options::ImportContext;
 use crate::planning::rows::BookableRow;
 use crate::planning::sorter::{SortedRecords, Sorter};
 use ledger::{Transfer, TransferFlags};
+use payment_model::calendar::{Calendar, Day};
+use payment_model::port::HISTORY_VALUES_MAX;
+use payment_model::uetr::{spelling_references, uetr_reference};
+use payment_model::{HistoryKey, HistoryQuery, LedgerPort, PaymentsError, StoredTransfer};
 
 /// The key of the message id, payment id, creditor and amount.
 pub(crate) fn message_key(facts: &PaymentAttributes) -> Option<u64> {

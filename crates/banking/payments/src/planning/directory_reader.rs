@@ -1,8 +1,8 @@
 //! Asks the ledger's directory which accounts the numbers in a file name.
 
-use crate::model::directory::Directory;
-use crate::model::port::check_result_count;
-use crate::model::{
+use payment_model::directory::Directory;
+use payment_model::port::check_result_count;
+use payment_model::{
     AccountNumber, LedgerPort, Mapping, NUMBERS_PER_CALL_MAX, NumberState, PaymentsError, VisitedPayment,
 };
 use std::collections::HashSet;

@@ -4,12 +4,12 @@
 //! decide which of several equal rows that is. Every step is a join of sorted streams, so memory use does not
 //! grow with the number of payments.
 
-use crate::model::calendar::Calendar;
 use crate::planning::findings::{Findings, Relation};
 use crate::planning::fingerprint::{
     ComparisonDay, Evidence, FINGERPRINT_WORDS, Fingerprint, MatchedTransfer,
 };
 use crate::planning::sorter::{MergeReader, Sorter};
+use payment_model::calendar::Calendar;
 use std::collections::BTreeMap;
 use std::io;
 

@@ -1,6 +1,5 @@
 //! Finds the rows of a file that the ledger already has. It writes nothing.
 
-use crate::model::{LedgerPort, PaymentFile, PaymentsError, Progress, Stage};
 use crate::planning::corrected_rows::CorrectedRows;
 use crate::planning::findings::Findings;
 use crate::planning::fingerprint::Fingerprint;
@@ -9,6 +8,7 @@ use crate::planning::outline::FileOutline;
 use crate::planning::resolve::{Resolution, RowToResolve, resolve_ids};
 use crate::planning::sorter::SortedRecords;
 use crate::planning::{cancellations, history, id_prefix, reversals, rows};
+use payment_model::{LedgerPort, PaymentFile, PaymentsError, Progress, Stage};
 
 const INCOMPLETE_SEARCH: &str =
     "your policies can hide transfers of a debtor, so the search for duplicates may be incomplete";

@@ -1,8 +1,9 @@
 //! Reduces a payment to a few hashes, so that millions of payments can be sorted and compared.
 
-use crate::model::calendar::{Calendar, Day};
-use crate::planning::identity::{PaymentAttributes, References, hash, without_leading_zeros};
+use crate::planning::identity::{PaymentAttributes, hash};
 use ledger::{TimestampNs, Transfer, TransferId};
+use payment_model::calendar::{Calendar, Day};
+use payment_model::references::{References, without_leading_zeros};
 use std::ops::RangeInclusive;
 
 /// The ledger transfer that a row is matched with.

@@ -1,9 +1,6 @@
 //! Reads every booked, held or scheduled payment of the file's debtors that a row could match, with no limit on
 //! their number.
 
-use crate::model::calendar::{Day, encode_date, to_ledger_time};
-use crate::model::port::HISTORY_VALUES_MAX;
-use crate::model::{DuplicatePolicy, HistoryKey, HistoryQuery, LedgerPort, PaymentsError, StoredTransfer};
 use crate::planning::corrections::Corrections;
 use crate::planning::duplicates::Comparison;
 use crate::planning::fingerprint::{ComparisonDay, Fingerprint, MatchedTransfer};
@@ -13,6 +10,9 @@ use crate::planning::options::ImportContext;
 use crate::planning::outline::FileOutline;
 use crate::planning::schedule_ids::ScheduleIds;
 use ledger::{AccountId, LedgerId, TimestampNs, TransferFlags};
+use payment_model::calendar::{Day, encode_date, to_ledger_time};
+use payment_model::port::HISTORY_VALUES_MAX;
+use payment_model::{DuplicatePolicy, HistoryKey, HistoryQuery, LedgerPort, PaymentsError, StoredTransfer};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Above this number of debited accounts, one query for all accounts replaces the per-account queries.

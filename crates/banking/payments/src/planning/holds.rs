@@ -3,9 +3,9 @@
 //! An account's pending debits are the sum of its open holds. History is read backwards, in periods of doubling length,
 //! only for the accounts whose holds do not yet add up to that sum.
 
-use crate::model::{HistoryKey, HistoryQuery, LedgerPort, PaymentsError, StoredTransfer};
 use crate::planning::resolve::look_up_transfers;
 use ledger::{AccountId, TimestampNs, TransferFlags, TransferId};
+use payment_model::{HistoryKey, HistoryQuery, LedgerPort, PaymentsError, StoredTransfer};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashSet};
 

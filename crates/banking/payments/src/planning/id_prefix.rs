@@ -1,14 +1,14 @@
 //! Puts a payment's ids on its debtor's shard, and keeps dependent payments of different shards in order.
 //!
 //! An id depends on the debtor's account id and never on the shards that exist, so adding a shard or undoing that
-//! changes no id. Like the layouts in [`crate::model::ids`], this rule must never change.
+//! changes no id. Like the layouts in [`payment_model::ids`], this rule must never change.
 
-use crate::model::{LedgerPort, NumberState, PaymentsError};
 use crate::planning::options::ImportContext;
 use crate::planning::resolve::{Resolution, RowToResolve, resolve_ids};
 use crate::planning::rows::BookableRow;
 use crate::planning::schedule_ids::ScheduleIds;
 use ledger::{Account, AccountFlags, AccountId, TransferId};
+use payment_model::{LedgerPort, NumberState, PaymentsError};
 use std::collections::HashMap;
 
 const SUFFIX_MASK: u128 = (1 << 88) - 1;

@@ -4,13 +4,13 @@
 //! Content decides whether two payments are the same. References and texts only confirm a match or reveal a
 //! changed file.
 
-use crate::model::calendar::{self, Calendar, Day, IMMEDIATE_DATE, encode_date, to_timestamp};
-use crate::model::uetr::normalize_uetr;
-use crate::model::{AccountRef, Currency, Mapping, SourceFormat, StatedAccount, StoredTransfer, ids};
 use crate::planning::id_prefix::IdPrefix;
 use crate::planning::plan::{self, PaymentView};
 use jiff::civil::Date;
 use ledger::{AccountId, Amount, LedgerId, TransferId};
+use payment_model::calendar::{self, Calendar, Day, IMMEDIATE_DATE, encode_date, to_timestamp};
+use payment_model::references::{References, reference_or_empty, uetr_or_empty, without_leading_zeros};
+use payment_model::{AccountRef, Currency, Mapping, SourceFormat, StatedAccount, StoredTransfer, ids};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// A hash that is stable across runs of the same binary.
@@ -59,42 +59,6 @@ fn party_id(
     })
 }
 
-/// The payer's references for a payment. A missing reference is empty.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct References {
-    /// `MsgId`. A CSV file has none.
-    pub(crate) message: Option<String>,
-    pub(crate) batch: String,
-    pub(crate) instruction: String,
-    pub(crate) end_to_end: String,
-    pub(crate) uetr: String,
-}
-
-impl References {
-    pub(crate) fn from_metadata(fields: &serde_json::Value) -> Self {
-        Self {
-            message: fields["message_id"].as_str().map(str::to_owned),
-            batch: fields["payment_information_id"].as_str().unwrap_or("").to_owned(),
-            instruction: reference_or_empty(fields["instruction_id"].as_str()),
-            end_to_end: reference_or_empty(fields["end_to_end_id"].as_str()),
-            uetr: uetr_or_empty(fields["uetr"].as_str()),
-        }
-    }
-
-    /// The `MsgId`, or the `batch_id` of a CSV row.
-    pub(crate) fn message_id(&self) -> &str {
-        self.message.as_deref().unwrap_or(&self.batch)
-    }
-
-    /// The `payment_id` of a CSV row. In a message, the `EndToEndId`, or else the `InstrId`.
-    pub(crate) fn payment_id(&self) -> &str {
-        match self.message.is_some() && !self.end_to_end.is_empty() {
-            true => without_leading_zeros(&self.end_to_end),
-            false => without_leading_zeros(&self.instruction),
-        }
-    }
-}
-
 /// Hashes a creditor and an amount as the payer states them, so that 100.00 EUR equals 100 JPY.
 fn hash_without_currency(
     account: Option<&AccountRef>,
@@ -111,23 +75,6 @@ fn hash_without_currency(
         digits,
         scale,
     ))
-}
-
-/// Strips leading zeros, because a spreadsheet turns `0001` into `1`.
-pub(crate) fn without_leading_zeros(id: &str) -> &str {
-    match id.trim_start_matches('0') {
-        "" => &id[..id.len().min(1)],
-        rest => rest,
-    }
-}
-
-fn reference_or_empty(text: Option<&str>) -> String {
-    plan::provided_id(text).unwrap_or("").to_owned()
-}
-
-fn uetr_or_empty(text: Option<&str>) -> String {
-    text.and_then(normalize_uetr)
-        .unwrap_or_else(|| reference_or_empty(text))
 }
 
 /// The attributes by which a payment in a file or in the ledger is compared.

@@ -2,10 +2,10 @@
 //!
 //! Statements and other readers depend on the field names. The result never exceeds the ledger's size limit.
 
-use crate::model::{AccountRef, Agent, CreditorReference, Party, SourceFormat, StatedAccount, ids};
 use crate::planning::plan::PaymentView;
 use crate::readers::postal_address::PARTS;
 use jiff::civil::Date;
+use payment_model::{AccountRef, Agent, CreditorReference, Party, SourceFormat, StatedAccount, ids};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 

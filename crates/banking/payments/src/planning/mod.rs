@@ -23,5 +23,4 @@ pub(crate) mod rows;
 pub(crate) mod schedule_ids;
 pub(crate) mod sorter;
 
-pub use cancellations::cancellation_marker;
 pub use options::{FuturePaymentPolicy, ImportOptions};

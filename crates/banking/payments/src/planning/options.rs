@@ -1,8 +1,8 @@
 //! The choices that stay constant during one import.
 
-use crate::model::calendar::Calendar;
-use crate::model::{Confirmation, Mapping};
 use jiff::Timestamp;
+use payment_model::calendar::Calendar;
+use payment_model::{Confirmation, Mapping};
 
 /// How a file is imported.
 #[derive(Clone, Debug, PartialEq, Eq)]

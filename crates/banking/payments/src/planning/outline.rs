@@ -1,19 +1,19 @@
 //! The first pass over a file: checks its counts and totals, and collects what the later passes need in
 //! advance.
 
-use crate::model::calendar::{Calendar, Day};
-use crate::model::sums::ControlTotals;
-use crate::model::uetr::uetr_reference;
-use crate::model::{
-    BankMatch, Batch, Initiation, Issue, Mapping, PaymentFile, PaymentsError, Reason, SourceFormat,
-    VisitedPayment, WalkEvent,
-};
 use crate::planning::branches::BranchOwners;
 use crate::planning::directory_reader::DirectoryReader;
 use crate::planning::identity::hash;
 use crate::planning::plan;
 use crate::planning::sorter::{SortedRecords, Sorter};
 use ledger::{AccountId, LedgerId};
+use payment_model::calendar::{Calendar, Day};
+use payment_model::sums::ControlTotals;
+use payment_model::uetr::uetr_reference;
+use payment_model::{
+    BankMatch, Batch, Initiation, Issue, Mapping, PaymentFile, PaymentsError, Reason, SourceFormat,
+    VisitedPayment, WalkEvent,
+};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 
@@ -30,7 +30,7 @@ fn reference_lock(reference: u64) -> u16 {
 }
 
 fn message_lock(id: &str) -> Option<u16> {
-    (!id.is_empty()).then(|| reference_lock(crate::model::file_reference("lock", id)))
+    (!id.is_empty()).then(|| reference_lock(payment_model::file_reference("lock", id)))
 }
 
 pub(crate) struct FileOutline {
@@ -142,7 +142,7 @@ impl OutlineBuilder {
                 .map(ToString::to_string)
                 .unwrap_or_default();
             self.lock_keys
-                .insert((crate::model::file_reference("lock", &debtor) % LOCK_COUNT) as u16);
+                .insert((payment_model::file_reference("lock", &debtor) % LOCK_COUNT) as u16);
             let day = due
                 .and(batch.execution_date)
                 .map_or(UNDATED, |stated| Day::from_date(stated.date).0.into());

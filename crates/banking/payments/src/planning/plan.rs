@@ -3,11 +3,12 @@
 //!
 //! This module is pure and must not query the ledger.
 
-use crate::model::{
+use ledger::{AccountId, Amount, Transfer, TransferFlags, TransferId};
+use payment_model::references::provided_id;
+use payment_model::{
     AccountRef, Agent, AmountError, BankMatch, Batch, Currency, Decimal, Initiation, Issue, MappedAccount,
     Mapping, Party, Payment, Reason, SourceFormat, StatedAccount, UnmappedReason, ids,
 };
-use ledger::{AccountId, Amount, Transfer, TransferFlags, TransferId};
 
 /// A payment that can be booked.
 #[derive(Clone, Debug)]
@@ -165,10 +166,6 @@ pub(crate) fn transfer_id(view: PaymentView<'_>) -> TransferId {
         uetr,
         position,
     ])
-}
-
-pub(crate) fn provided_id(id: Option<&str>) -> Option<&str> {
-    id.filter(|id| !matches!(*id, "" | "NOTPROVIDED" | "NOT PROVIDED"))
 }
 
 fn party_key(party: &Party) -> &str {
@@ -425,9 +422,9 @@ fn check_account_pair(
 
 /// Plans every payment of a file and discards the results. Used for fuzzing.
 pub(crate) fn plan_everything(mapping: &Mapping, file: &Initiation) {
-    let calendar = crate::model::calendar::Calendar::new(mapping, jiff::Timestamp::UNIX_EPOCH);
+    let calendar = payment_model::calendar::Calendar::new(mapping, jiff::Timestamp::UNIX_EPOCH);
     for batch in &file.batches {
-        let mut sums = crate::model::sums::ControlTotals::default();
+        let mut sums = payment_model::sums::ControlTotals::default();
         batch.payments.iter().for_each(|payment| sums.add(payment));
         sums.check(batch.declared_totals, "PmtInf");
         for (index, payment) in batch.payments.iter().enumerate() {

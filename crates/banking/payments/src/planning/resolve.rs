@@ -4,13 +4,13 @@
 //! The ledger never accepts the id of a failed transfer again, so the row then moves on to the id of its next
 //! attempt.
 
-use crate::model::port::check_result_count;
-use crate::model::{IdState, LedgerPort, PaymentsError, StoredTransfer};
 use crate::planning::fingerprint::MatchedTransfer;
 use crate::planning::identity::{PaymentAttributes, RowIdentity, failure_marker_id};
 use crate::planning::options::ImportContext;
 use crate::planning::reversals::find_reversed;
 use ledger::{CreateTransferResult, EVENTS_PER_REQUEST_MAX, TransferId};
+use payment_model::port::check_result_count;
+use payment_model::{IdState, LedgerPort, PaymentsError, StoredTransfer};
 use std::collections::{HashMap, HashSet};
 
 /// What the ledger has recorded under one of a row's ids that calls for an operator's approval before the row

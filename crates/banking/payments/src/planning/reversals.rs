@@ -1,12 +1,12 @@
 //! Finds the payments that were refunded in full, which an import must not report as paid.
 
-use crate::model::port::HISTORY_VALUES_MAX;
-use crate::model::{HistoryKey, HistoryQuery, LedgerPort, PaymentsError};
 use crate::planning::findings::{Findings, Relation};
 use crate::planning::fingerprint::MatchedTransfer;
 use crate::planning::resolve::look_up_transfers;
 use crate::planning::sorter::SortedRecords;
 use ledger::{Transfer, TransferFlags, TransferId};
+use payment_model::port::HISTORY_VALUES_MAX;
+use payment_model::{HistoryKey, HistoryQuery, LedgerPort, PaymentsError};
 use std::collections::{BTreeMap, HashSet};
 
 /// Returns those of the transfers whose whole amount was refunded.

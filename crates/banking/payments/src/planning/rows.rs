@@ -1,12 +1,6 @@
 //! The later passes over a file: yields its rows in chunks of a few thousand, each with everything that is
 //! known without the ledger.
 
-use crate::model::calendar::DueTime;
-use crate::model::outcome::rejected_outcome;
-use crate::model::{
-    Batch, BatchReport, Issue, Outcome, OutcomeCounts, Payment, PaymentFile, PaymentsError, Reason,
-    SourceFormat, Suspicion, WalkEvent,
-};
 use crate::planning::FuturePaymentPolicy;
 use crate::planning::id_prefix::IdPrefix;
 use crate::planning::identity::RowIdentity;
@@ -14,6 +8,12 @@ use crate::planning::options::ImportContext;
 use crate::planning::outline::FileOutline;
 use crate::planning::plan::{self, PaymentView, PlannedTransfer};
 use ledger::TransferId;
+use payment_model::calendar::DueTime;
+use payment_model::outcome::rejected_outcome;
+use payment_model::{
+    Batch, BatchReport, Issue, Outcome, OutcomeCounts, Payment, PaymentFile, PaymentsError, Reason,
+    SourceFormat, Suspicion, WalkEvent,
+};
 use std::sync::{Arc, mpsc};
 
 /// The maximum number of rows in a chunk.

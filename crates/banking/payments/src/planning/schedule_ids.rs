@@ -4,10 +4,6 @@
 //! which depends on neither its batch nor its message. A row with a UETR prefers the id that
 //! omits the date too. If equal payments have taken these ids, the row uses its ordinary ids.
 
-use crate::model::calendar::to_ledger_time;
-use crate::model::port::check_result_count;
-use crate::model::uetr::normalize_uetr;
-use crate::model::{IdState, LedgerPort, PaymentsError};
 use crate::planning::fingerprint::MatchedTransfer;
 use crate::planning::identity::{DATELESS_SCHEDULE_ATTEMPT, PaymentAttributes, SCHEDULE_ATTEMPT, hash};
 use crate::planning::options::ImportContext;
@@ -16,6 +12,10 @@ use crate::planning::reversals::find_reversed;
 use crate::planning::rows::BookableRow;
 use jiff::civil::Date;
 use ledger::{CreateTransferResult, Transfer, TransferId};
+use payment_model::calendar::to_ledger_time;
+use payment_model::port::check_result_count;
+use payment_model::uetr::normalize_uetr;
+use payment_model::{IdState, LedgerPort, PaymentsError};
 use std::collections::{HashMap, HashSet};
 
 /// The message and batch that a transfer came from, and its date.

@@ -1,12 +1,13 @@
 //! Reads an accountant's CSV files: journal entries, and the chart of accounts. The first error refuses the whole file.
 
-use crate::model::identifiers::strip_text_quoting;
-use crate::model::mapping::CsvOptions;
-use crate::model::port::NAME_CHARS_MAX;
-use crate::model::{AmountError, Decimal, PaymentsError};
 use crate::readers::csv_reader::{CsvRow, Table, csv_error, parse_date, parse_signed_amount};
 use jiff::civil::Date;
 use ledger::{EVENTS_PER_REQUEST_MAX, Side};
+use payment_model::canonical_entry_number;
+use payment_model::identifiers::strip_text_quoting;
+use payment_model::mapping::CsvOptions;
+use payment_model::port::NAME_CHARS_MAX;
+use payment_model::{AmountError, Decimal, PaymentsError};
 use std::collections::HashMap;
 
 const JOURNAL_COLUMNS: &[&str] = &[
@@ -145,15 +146,6 @@ pub fn read_journal(text: &str) -> Result<Vec<FileEntry>, PaymentsError> {
     Ok(journal.entries)
 }
 
-/// The form in which entry numbers are compared: in capitals, and without the leading zeros that spreadsheets drop.
-#[must_use]
-pub fn canonical_number(number: &str) -> String {
-    let characters = Vec::from_iter(number.to_uppercase().chars());
-    let runs = characters.chunk_by(|one, next| one.is_ascii_digit() && next.is_ascii_digit());
-    runs.flat_map(|run| &run[run.iter().position(|it| *it != '0').unwrap_or(run.len() - 1)..])
-        .collect()
-}
-
 /// Rows that were pasted twice still balance, and would double the entry.
 fn refuse_repeated_rows(entry: &FileEntry) -> Result<(), PaymentsError> {
     let rows = Vec::from_iter(
@@ -262,7 +254,7 @@ impl Journal {
                 .ok_or_else(|| invalid("entry", "is missing"))?,
             false => *self
                 .positions
-                .entry(canonical_number(&number))
+                .entry(canonical_entry_number(&number))
                 .or_insert(self.entries.len()),
         };
         match self.entries.get(position) {

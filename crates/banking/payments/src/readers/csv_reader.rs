@@ -9,22 +9,22 @@ mod skipped_rows;
 mod table;
 mod totals;
 
-use crate::model::CSV_COLUMNS;
-use crate::model::identifiers::strip_text_quoting;
 pub(crate) use cells::{parse_date, parse_signed_amount};
 use cells::{parse_decimal, without_currency};
+use payment_model::CSV_COLUMNS;
+use payment_model::identifiers::strip_text_quoting;
 pub(crate) use skipped_rows::SkippedRows;
 pub(crate) use table::{CsvRow, Table, csv_error};
 
-use crate::model::identifiers::{self, normalize_char};
-use crate::model::mapping::CsvOptions;
-use crate::model::walk::{self};
-use crate::model::{
+use crate::readers::verified_file::VerifiedFile;
+use bank_files::text::{TextEncoding, TextReader};
+use payment_model::identifiers::{self, normalize_char};
+use payment_model::mapping::CsvOptions;
+use payment_model::walk::{self};
+use payment_model::{
     AccountRef, Agent, Batch, DeclaredTotals, Initiation, Issue, Mapping, Party, Payment, PaymentFile,
     PaymentsError, Progress, Reason, SourceFormat, StatedAccount, VisitedPayment, Visitor, WalkEvent,
 };
-use crate::readers::text::{TextEncoding, TextReader};
-use crate::readers::verified_file::VerifiedFile;
 
 /// The number of leading [`CSV_COLUMNS`] that are required.
 const REQUIRED_COLUMN_COUNT: usize = 5;

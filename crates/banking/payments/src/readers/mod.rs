@@ -6,9 +6,7 @@ pub(crate) mod pain001;
 pub(crate) mod parsed_file;
 pub(crate) mod postal_address;
 pub(crate) mod reading;
-pub mod text;
 pub(crate) mod verified_file;
-pub mod xml;
 
 pub use csv_reader::read_csv;
 pub use pain001::read_pain001;

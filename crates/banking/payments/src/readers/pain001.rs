@@ -9,14 +9,14 @@
 mod batch;
 mod remittance;
 
-use crate::model::walk::{self};
-use crate::model::{
+use crate::readers::verified_file::VerifiedFile;
+use bank_files::text::{TextEncoding, TextReader};
+use bank_files::xml::{Cursor, Tag};
+use payment_model::walk::{self};
+use payment_model::{
     AccountRef, Agent, Decimal, DeclaredTotals, Initiation, Issue, LocatedError, Pain001Version, Party,
     PaymentFile, PaymentsError, Progress, Proxy, Reason, SourceFormat, StatedAccount, Visitor, identifiers,
 };
-use crate::readers::text::{TextEncoding, TextReader};
-use crate::readers::verified_file::VerifiedFile;
-use crate::readers::xml::{Cursor, Tag};
 
 /// Each payment repeats the parties and issues of its batch and of the group header. A file may repeat this much for
 /// each payment, and [`REPEATED_EXTRA_BYTES_MAX`] in addition.

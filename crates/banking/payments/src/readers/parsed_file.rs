@@ -3,10 +3,10 @@
 //! The spool holds customers' text, so it is encrypted under a key that exists only in memory. If it cannot be written,
 //! each walk parses the file again.
 
-use crate::model::{
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use payment_model::{
     Batch, Initiation, Payment, PaymentFile, PaymentsError, VisitedPayment, Visitor, WalkEvent,
 };
-use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::cell::LazyCell;
@@ -152,17 +152,17 @@ impl PaymentFile for ParsedOnce<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::walk::collect_payments;
+    use payment_model::walk::collect_payments;
 
     #[test]
     fn later_walks_repeat_the_first_from_an_encrypted_spool() {
-        let mapping = crate::model::Mapping::parse(crate::demo::MAPPING_TOML, "demo").unwrap();
+        let mapping = payment_model::Mapping::parse(crate::demo::MAPPING_TOML, "demo").unwrap();
         let walk =
             |file: &mut dyn PaymentFile| collect_payments(0, &mut |_| (), |visitor| file.walk(visitor));
         let mut source =
             crate::readers::open_payments_from_bytes(crate::demo::PAYMENTS_XML.to_vec(), &mapping).unwrap();
         let mut expected = walk(&mut *source).unwrap();
-        expected.batches[0].execution_date = crate::model::StatedTime::parse("2030-01-02T03:04:05+05:30");
+        expected.batches[0].execution_date = payment_model::StatedTime::parse("2030-01-02T03:04:05+05:30");
         expected.batches[0].payments[0]
             .remittance
             .push("Invoice ".repeat(CHUNK_BYTES / 7));

@@ -1,7 +1,7 @@
 //! Reads a party's `PstlAdr`.
 
-use crate::model::{Party, PaymentsError};
-use crate::readers::xml::Cursor;
+use bank_files::xml::Cursor;
+use payment_model::{Party, PaymentsError};
 
 /// The elements of an address, and their keys in the metadata.
 #[rustfmt::skip]

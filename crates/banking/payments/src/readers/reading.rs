@@ -2,12 +2,12 @@
 //!
 //! Unsupported types are named in the error. Parsing the payments is left to the readers.
 
-use crate::model::mapping::CsvOptions;
-use crate::model::{LocatedError, Mapping, PaymentFile, PaymentsError, Progress};
 use crate::readers::csv_reader::CsvFile;
 use crate::readers::pain001::Pain001File;
-use crate::readers::text::TextEncoding;
 use crate::readers::verified_file::VerifiedFile;
+use bank_files::text::TextEncoding;
+use payment_model::mapping::CsvOptions;
+use payment_model::{LocatedError, Mapping, PaymentFile, PaymentsError, Progress};
 use std::path::Path;
 
 /// Opens a pain.001 or CSV file, and hashes it so that later walks can detect changes. Each walk holds one

@@ -4,9 +4,9 @@
 //! Control sums are checked in one pass and payments are booked in a later one. A change in between would
 //! book payments that were never checked, so each chunk is verified before it is returned.
 
-use crate::model::{PaymentsError, Progress, Stage};
-use crate::readers::text;
 use aws_lc_rs::digest::{Context, SHA256};
+use bank_files::text::{self, read_full};
+use payment_model::{PaymentsError, Progress, Stage};
 use std::fs::File;
 use std::io::{self, Cursor, Read, Seek, SeekFrom};
 use std::path::Path;
@@ -163,20 +163,6 @@ fn check_size(bytes: u64) -> Result<(), PaymentsError> {
     Ok(())
 }
 
-/// Reads until the buffer is full or the file ends.
-pub(crate) fn read_full(source: &mut (impl Read + ?Sized), chunk: &mut [u8]) -> io::Result<usize> {
-    let mut filled = 0;
-    while filled < chunk.len() {
-        match source.read(&mut chunk[filled..]) {
-            Ok(0) => break,
-            Ok(read) => filled += read,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(filled)
-}
-
 fn current_digest(context: &Context) -> [u8; 32] {
     let mut digest = [0; 32];
     digest.copy_from_slice(context.clone().finish().as_ref());
@@ -207,7 +193,7 @@ mod tests {
             let bytes: Vec<u8> = (0..length).map(|at| at as u8).collect();
             let mut verified =
                 VerifiedFile::from_bytes(bytes.clone(), &mut |_| ()).expect("the file is readable");
-            assert_eq!(verified.sha256_hex(), crate::model::ids::sha256_hex(&bytes));
+            assert_eq!(verified.sha256_hex(), payment_model::ids::sha256_hex(&bytes));
             assert!(read_all(&mut verified).expect("the file is readable") == bytes);
             assert!(read_all(&mut verified).expect("the file is readable again") == bytes);
         }

@@ -3,11 +3,11 @@
 //! The output is schema-valid for any input, and a truncated identifier can never be mistaken for another
 //! one. This module is pure and must not depend on any particular message.
 
-use crate::model::calendar::to_timestamp;
-use crate::model::ids::sha256_hex;
 use crate::reports::xml_writer::{XmlWriter, strip_forbidden, truncate_chars};
 use jiff::tz::TimeZone;
 use ledger::TimestampNs;
+use payment_model::calendar::to_timestamp;
+use payment_model::ids::sha256_hex;
 use std::borrow::Cow;
 use std::io::{self, Write};
 
@@ -149,7 +149,7 @@ pub(crate) fn write_agent<W: Write>(
     let bank_id = bank_id.trim();
     xml.open(name);
     xml.open("FinInstnId");
-    match (crate::model::parse_bic(bank_id), generation) {
+    match (payment_model::parse_bic(bank_id), generation) {
         (Ok(bic), SchemaGeneration::Modern) => xml.write_leaf("BICFI", &bic)?,
         (Ok(bic), SchemaGeneration::V2009) if is_valid_2009_bic(&bic) => xml.write_leaf("BIC", &bic)?,
         (Ok(bic), SchemaGeneration::V2009) => xml.write_nested(&["Othr", "Id"], &bic)?,
@@ -221,7 +221,7 @@ pub(crate) fn base36(mut number: u128) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::calendar::format_date_time;
+    use payment_model::calendar::format_date_time;
 
     #[test]
     fn ids_fit_where_the_standard_has_35_characters() {

@@ -2,11 +2,6 @@
 //!
 //! Payments must not be accumulated in memory; [`StatusReportWriter`] streams them.
 
-use crate::model::calendar::format_date_time;
-use crate::model::{
-    BatchReport, Decimal, DeclaredTotals, ImportReport, Issue, Outcome, OutcomeCounts, Pain001Version,
-    PaymentReport, PaymentsError, Reason, SourceFormat,
-};
 use crate::reports::iso20022::{
     ID_CHARS_MAX, SchemaGeneration, base36, fit_identifier, fits_decimal_limits, is_currency, is_uetr,
     required_identifier, write_agent,
@@ -14,6 +9,11 @@ use crate::reports::iso20022::{
 use crate::reports::xml_writer::{XmlWriter, strip_forbidden};
 use jiff::tz::TimeZone;
 use ledger::TimestampNs;
+use payment_model::calendar::format_date_time;
+use payment_model::{
+    BatchReport, Decimal, DeclaredTotals, ImportReport, Issue, Outcome, OutcomeCounts, Pain001Version,
+    PaymentReport, PaymentsError, Reason, SourceFormat,
+};
 use std::io::{self, Write};
 
 /// From this pain.002 version on the UETR is reported.

@@ -3,10 +3,10 @@
 //! They are spooled to temporary files, so memory use does not grow with the number of payments.
 
 use crate::booking::ReportSink;
-use crate::model::{BatchReport, ImportReport, PaymentReport, PaymentsError};
 use crate::reports::pain002::{version_for, write_batch_head, write_payment};
 use crate::reports::xml_writer::XmlWriter;
 use crate::reports::{StatusReportHeader, StatusReportWriter};
+use payment_model::{BatchReport, ImportReport, PaymentReport, PaymentsError};
 use std::io::{self, BufWriter, Seek, Write};
 use tempfile::SpooledTempFile;
 

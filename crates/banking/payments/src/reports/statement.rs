@@ -13,14 +13,14 @@ mod transaction;
 
 pub use period::{PeriodError, StatementPeriod};
 
-use crate::model::{
-    AccountKind, AccountRef, EntryRow, PaymentsError, Progress, Stage, StatementPort, format_minor,
-};
 use crate::reports::iso20022::{SchemaGeneration, is_currency};
 use camt::{CamtKind, CamtMessage, CamtWriter};
 use details::PaymentDetails;
 use jiff::tz::TimeZone;
 use ledger::{AccountId, Balances, RowKind, TimestampNs, TransferFlags};
+use payment_model::{
+    AccountKind, AccountRef, EntryRow, PaymentsError, Progress, Stage, StatementPort, format_minor,
+};
 use std::collections::BTreeMap;
 use std::io::Write;
 

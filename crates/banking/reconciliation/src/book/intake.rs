@@ -28,7 +28,10 @@ pub(super) fn account_key(account: &str) -> String {
         let mut key: String = text.chars().filter(|c| c.is_alphanumeric()).collect();
         key.make_ascii_uppercase();
         let suffix_at = key.len().saturating_sub(3);
-        let has_currency = key.get(suffix_at..).and_then(payments::iso_currency).is_some()
+        let has_currency = key
+            .get(suffix_at..)
+            .and_then(payment_model::iso_currency)
+            .is_some()
             && key[..suffix_at].ends_with(|c: char| c.is_ascii_digit());
         if has_currency {
             key.truncate(suffix_at);
@@ -38,7 +41,7 @@ pub(super) fn account_key(account: &str) -> String {
     let iban = account
         .split('/')
         .map(compact)
-        .find(|part| payments::parse_iban(part).is_ok());
+        .find(|part| payment_model::parse_iban(part).is_ok());
     iban.unwrap_or_else(|| compact(account))
 }
 

@@ -7,7 +7,7 @@ use super::{
 use crate::references::reference;
 use crate::statement::join_words;
 use crate::{Detail, Entry, memory};
-use payments::xml::{Cursor, Tag};
+use bank_files::xml::{Cursor, Tag};
 
 /// The limit on the remittance information of one payment.
 const REMITTANCE_BYTES_MAX: usize = 1 << 20;

@@ -3,8 +3,8 @@
 use super::{TEXT_BYTES_MAX, text_too_long};
 use crate::StatementError;
 use crate::input::{CHUNK_BYTES, read_up_to};
+use bank_files::text::Utf8Check;
 use encoding_rs::{Decoder, Encoding, IBM866, UTF_8, WINDOWS_1251, WINDOWS_1252};
-use payments::text::Utf8Check;
 use std::io::Read;
 use text_input::encoding::utf16_without_bom;
 

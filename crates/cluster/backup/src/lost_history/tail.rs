@@ -136,7 +136,10 @@ impl Tail {
                 Effect::Labeled(account, _) => self.labeled_at.extend([(account.0, step.origin.at.0)]),
                 Effect::Numbered { hash, .. } => self.decided.extend([hash]),
                 Effect::Accounts(chain) => {
-                    let numbered = chain.events.iter().filter(|it| payments::is_opened_by_import(it));
+                    let numbered = chain
+                        .events
+                        .iter()
+                        .filter(|it| payment_model::is_opened_by_import(it));
                     self.decided.extend(numbered.map(|it| it.id.0));
                 }
                 Effect::Described(_) | Effect::Failed(..) => {}

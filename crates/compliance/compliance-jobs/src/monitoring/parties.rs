@@ -11,8 +11,8 @@ use boxed_async::boxed;
 use foldhash::{HashMap, HashSet};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, Transfer, TransferId};
 use node::{Node, ReadError, Withheld};
+use payment_model::{AccountKind, AccountRef};
 use payment_view::{Ancestry, Completeness, Member, Party, Role, StatedPayment};
-use payments::{AccountKind, AccountRef};
 use std::sync::Arc;
 
 /// Beyond this many, accounts are looked up again.
@@ -118,7 +118,7 @@ impl PartyReader {
                 })
                 .unzip();
             // Without a currency, a hash equals none in the directory of account numbers.
-            let ids = node.hash_account_numbers(&payments::account_ids(AccountKind::Own, &accounts, ""));
+            let ids = node.hash_account_numbers(&payment_model::account_ids(AccountKind::Own, &accounts, ""));
             for (crossing, id) in crossings.into_iter().zip(ids) {
                 let outside = &mut observed[crossing.position].outside;
                 match crossing.role {
@@ -245,7 +245,7 @@ fn outside_account(stated: &str, bank: Option<&str>, own: Option<&str>) -> Optio
     }
     // Only an IBAN is unique without its bank.
     let bank = bank
-        .filter(|_| payments::parse_iban(&id).is_err())
+        .filter(|_| payment_model::parse_iban(&id).is_err())
         .map(compact)
         .unwrap_or_default();
     let scheme = bank.strip_suffix("XXX").unwrap_or(&bank).to_owned();

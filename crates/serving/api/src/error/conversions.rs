@@ -9,7 +9,7 @@ use controls_state::privacy::PrivacyRefusal;
 use gateway::AuthError;
 use history::FilterError;
 use node::{ReadError, SubmitError};
-use payments::PaymentsError;
+use payment_model::PaymentsError;
 use privacy::PrivacyError;
 use std::time::Duration;
 

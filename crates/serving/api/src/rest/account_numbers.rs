@@ -16,7 +16,7 @@ use api_types::account_numbers::{
 use api_types::values::Decimal;
 use gateway::{NumberRefusal, Permission, action};
 use ledger::AccountId;
-use payments::{AccountNumber, AccountRef, NUMBERS_PER_CALL_MAX, NumberState, parse_bic};
+use payment_model::{AccountNumber, AccountRef, NUMBERS_PER_CALL_MAX, NumberState, parse_bic};
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {

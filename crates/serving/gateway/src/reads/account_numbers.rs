@@ -9,7 +9,7 @@ use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::{Node, ReadError, run_query};
-use payments::{AccountNumber, AccountRef, Agent, NumberState};
+use payment_model::{AccountNumber, AccountRef, Agent, NumberState};
 use records::Collection;
 use std::collections::{BTreeMap, BTreeSet};
 

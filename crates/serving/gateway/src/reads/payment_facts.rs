@@ -7,8 +7,8 @@ use crate::{AccountLabel, AuthError, Filtered, Page, Reads, Request, VisibleTran
 use foldhash::HashMap;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, Transfer};
 use node::{AccountView, ShardId, Withheld};
+use payment_model::account_names::identification;
 use payment_view::{Ancestry, Completeness, Member, Party, PaymentFacts};
-use payments::account_names::identification;
 use records::Collection;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

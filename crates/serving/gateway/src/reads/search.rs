@@ -11,7 +11,7 @@ use foldhash::HashSet;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use memchr::memmem::Finder;
 use node::{Node, ReadError, run_query};
-use payments::{AccountKind, AccountRef, account_reference};
+use payment_model::{AccountKind, AccountRef, account_reference};
 use records::{Collection, Records};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};

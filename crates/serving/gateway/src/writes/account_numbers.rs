@@ -8,7 +8,7 @@ use controls_state::contract::ChangeKind;
 use ledger::{Account, AccountId};
 use node::replay::StepResult;
 use node::{RequestBody, SubmitError};
-use payments::{AccountNumber, AccountRef, account_names, is_opened_by_import};
+use payment_model::{AccountNumber, AccountRef, account_names, is_opened_by_import};
 use records::{ACCOUNT_NUMBERS_SINCE, NumberEntry};
 
 /// Why an account was not given a number.

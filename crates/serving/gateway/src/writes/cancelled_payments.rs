@@ -5,7 +5,7 @@
 use crate::{AuthError, Request, Writes};
 use ledger::{CommandBody, TransferId};
 use node::{IdempotencyMarkers, Preconditions, ReadError, RequestBody};
-use payments::{StoredTransfer, cancellation_marker};
+use payment_model::{StoredTransfer, cancellation_marker};
 
 /// The first rules version that records these markers.
 const MARKERS_SINCE: u32 = 9;

@@ -9,7 +9,7 @@ use controls_state::compliance::{Finding, Target};
 use controls_state::{Controls, Proposal};
 use ledger::{EncryptedMetadata, EventMetadata, Events, Transfer, TransferId};
 use node::SubmitError;
-use payments::ReviewState;
+use payment_model::ReviewState;
 use serde_json::Value;
 use std::collections::BTreeMap;
 

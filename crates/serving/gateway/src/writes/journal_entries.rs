@@ -51,7 +51,7 @@ struct Chain {
 fn transaction_id(number: &str, attempt: u32) -> u128 {
     let key = format!(
         "\0journal entry {}",
-        payments::accounting_files::canonical_number(number)
+        payment_model::canonical_entry_number(number)
     );
     wire::derive_id(ActorId(0), key.as_bytes(), attempt) >> 1
 }

@@ -8,7 +8,7 @@ use controls_state::{Controls, Difference};
 use evidence::record::SubjectKind;
 use ledger::AccountId;
 use node::{Node, Preconditions, ReadError, SubmitError};
-use payments::AccountRef;
+use payment_model::AccountRef;
 use records::{Collection, Document};
 use serde::{Deserialize, Serialize};
 

@@ -6,7 +6,7 @@
 use crate::{AuthError, NamedAccount, Request, Writes};
 use boxed_async::boxed;
 use ledger::{AccountId, LedgerId, Posting};
-use payments::{AccountNumber, AccountRef};
+use payment_model::{AccountNumber, AccountRef};
 
 /// What a posting states in place of its account's id or its ledger.
 #[derive(Clone, Debug)]

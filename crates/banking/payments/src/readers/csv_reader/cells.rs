@@ -4,10 +4,10 @@
 //! format.
 
 use super::totals::SignedAmount;
-use crate::model::identifiers::{normalize_char, strip_text_quoting};
-use crate::model::mapping::{CsvOptions, DateOrder, ThousandsSeparator};
-use crate::model::{AmountError, Decimal, StatedTime};
 use jiff::civil::{Date, Time};
+use payment_model::identifiers::{normalize_char, strip_text_quoting};
+use payment_model::mapping::{CsvOptions, DateOrder, ThousandsSeparator};
+use payment_model::{AmountError, Decimal, StatedTime};
 
 /// Parses an amount. The mapping selects the decimal separator; other separators may group thousands.
 pub(crate) fn parse_decimal(text: &str, options: &CsvOptions) -> Result<Decimal, AmountError> {

@@ -3,8 +3,8 @@
 //! It tolerates common deviations: inner quotes that are not doubled, whitespace around quotes, and CR-only
 //! line endings. An unclosed quote would swallow the following rows, so it is detected and reported.
 
-use crate::model::{LocatedError, PaymentsError};
-use crate::readers::text::{self, TextReader};
+use bank_files::text::{self, TextReader};
+use payment_model::{LocatedError, PaymentsError};
 use std::io::{self, BufRead};
 use text_input::ROW_CELLS_MAX;
 
@@ -224,7 +224,7 @@ impl QuotedCell {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::readers::text::TextEncoding;
+    use bank_files::text::TextEncoding;
 
     fn parse_records(text: &str, delimiter: char) -> Result<Vec<Record>, PaymentsError> {
         let encoding = TextEncoding::detect_for_csv(b"", true, None)?;

@@ -4,7 +4,7 @@
 use super::cells::parse_signed_amount;
 use super::table::CsvRow;
 use super::totals::{SignedAmount, Totals};
-use crate::model::{Issue, Mapping};
+use payment_model::{Issue, Mapping};
 
 /// The maximum number of skipped rows that are reported individually.
 const NOTES_MAX: usize = 10;

@@ -4,11 +4,11 @@
 //! This module must not depend on what the columns mean.
 
 use super::records::{Record, RecordReader};
-use crate::model::mapping::CsvOptions;
-use crate::model::{Issue, LocatedError, PaymentsError, Reason};
 use crate::readers::reading;
-use crate::readers::text::{TextEncoding, TextReader, Utf8Check};
 use crate::readers::verified_file::HEAD_BYTES;
+use bank_files::text::{TextEncoding, TextReader, Utf8Check};
+use payment_model::mapping::CsvOptions;
+use payment_model::{Issue, LocatedError, PaymentsError, Reason};
 
 /// Candidate delimiters. The first one wins a tie.
 const DELIMITERS: &[char] = &[',', ';', '\t', '|'];

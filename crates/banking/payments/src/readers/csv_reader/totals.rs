@@ -4,7 +4,7 @@
 //! between totals. A total with a currency covers only the rows in that currency. A total is valid if it
 //! equals any of those sums. Rows below the last total must also be covered.
 
-use crate::model::{Decimal, Issue, Reason};
+use payment_model::{Decimal, Issue, Reason};
 use std::collections::BTreeMap;
 
 /// The limit on tracked currencies, and on totals that are still waiting for the rows below them.

@@ -4,10 +4,10 @@ use super::{
     RawTotals, issue_at, parse_account, parse_agent, parse_declared_totals, parse_party,
     read_agent_name_into, read_code_into, read_id_into, remittance,
 };
-use crate::model::{
+use bank_files::xml::Cursor;
+use payment_model::{
     Batch, Decimal, Issue, Payment, PaymentsError, Reason, StatedTime, VisitedPayment, Visitor, WalkEvent,
 };
-use crate::readers::xml::Cursor;
 
 /// The supported children of `PmtInf` that may occur only once.
 const BATCH_UNIQUE_CHILDREN: &[&str] = &[

@@ -4,8 +4,8 @@
 //! would look like a different one.
 
 use super::read_code_into;
-use crate::model::{CreditorReference, Payment, PaymentsError, SettledDocument};
-use crate::readers::xml::Cursor;
+use bank_files::xml::Cursor;
+use payment_model::{CreditorReference, Payment, PaymentsError, SettledDocument};
 
 /// Reads the unstructured lines, and the references in structured remittance information.
 pub(super) fn parse_remittance(cursor: &mut Cursor<'_>, payment: &mut Payment) -> Result<(), PaymentsError> {

@@ -3,10 +3,10 @@
 //! Only the first payment and the running sum are held, regardless of the batch size.
 
 use super::{Direction, Entry, StatementContext};
-use crate::model::EntryRow;
 use crate::reports::iso20022::date_in_zone;
 use crate::reports::statement::details::PaymentDetails;
 use ledger::{Code, TimestampNs};
+use payment_model::EntryRow;
 
 /// Consecutive payments of one batch on the debtor's statement, booked on the same day.
 pub(super) struct BatchEntry {

@@ -3,14 +3,14 @@
 
 use super::batch::BatchEntry;
 use super::{Direction, Entry, StatementContext, StatementWriter, net_balance, transaction};
-use crate::model::calendar::format_date_time;
-use crate::model::{AccountRef, PaymentsError, format_minor, iso_currency};
 use crate::reports::iso20022::{
     AccountNumber, NAME_CHARS_MAX, OtherAccount, SchemaGeneration, base36, date_in_zone, fits_decimal_limits,
     required_identifier, write_account, write_agent,
 };
 use crate::reports::xml_writer::XmlWriter;
 use ledger::{Balances, Code, RowNumber, TimestampNs, TransferId};
+use payment_model::calendar::format_date_time;
+use payment_model::{AccountRef, PaymentsError, format_minor, iso_currency};
 use std::io::{self, Write};
 
 /// The maximum length of an account number in camt.
@@ -26,12 +26,12 @@ fn statement_id(context: &StatementContext<'_>) -> String {
         date_number(context, request.to).into(),
         context.last_entry_at.0.into(),
     ];
-    let hash = crate::model::ids::sha256_hex(format!("{parts:?} {}", request.with_pending).as_bytes());
+    let hash = payment_model::ids::sha256_hex(format!("{parts:?} {}", request.with_pending).as_bytes());
     format!("{}-{}", date_number(context, request.to), &hash[..24])
 }
 
 fn date_number(context: &StatementContext<'_>, at: TimestampNs) -> u32 {
-    crate::model::calendar::encode_date(date_in_zone(at, context.zone))
+    payment_model::calendar::encode_date(date_in_zone(at, context.zone))
 }
 
 /// Returns the sequence number of a statement for one whole day: the days since 1970, so that consecutive

@@ -3,9 +3,9 @@
 //! Imports write known keys, but other writers may use any structure. Each field is therefore read
 //! independently, and ignored if it has an unexpected type.
 
-use crate::model::{AccountKind, AccountRef, account_id, parse_iban};
 use crate::reports::iso20022::{AccountNumber, OtherAccount, ProxyId};
 use ledger::AccountId;
+use payment_model::{AccountKind, AccountRef, account_id, parse_iban};
 use serde_json::{Map, Value};
 use std::borrow::Cow;
 

@@ -3,9 +3,9 @@
 
 use super::details::Truncation;
 use super::{Direction, Entry, StatementContext, StatementWriter, net_balance};
-use crate::model::PaymentsError;
-use crate::model::calendar::to_timestamp;
 use ledger::{Balances, TimestampNs};
+use payment_model::PaymentsError;
+use payment_model::calendar::to_timestamp;
 use std::borrow::Cow;
 use std::io::Write;
 

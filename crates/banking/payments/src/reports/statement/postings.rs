@@ -1,7 +1,7 @@
 //! Joins the transfers into which a transaction with several debits and several credits has split an account's posting.
 
 use super::Direction;
-use crate::model::EntryRow;
+use payment_model::EntryRow;
 
 /// The postings of the latest transaction, which may continue in the next row.
 #[derive(Default)]

@@ -10,10 +10,10 @@ mod rule_index;
 
 pub use file::DuplicatePolicy;
 
-use crate::model::ids::{self};
-use crate::model::{AccountKind, AccountRef, Agent, NewAccount, PaymentsError};
+use crate::ids::{self};
+use crate::{AccountKind, AccountRef, Agent, NewAccount, PaymentsError};
 pub use csv::CSV_COLUMNS;
-pub(crate) use csv::{CsvOptions, DateOrder, ThousandsSeparator};
+pub use csv::{CsvOptions, DateOrder, ThousandsSeparator};
 use file::{Bank, ClearingRule, MappingFile, OwnAccountRule};
 use jiff::tz::TimeZone;
 use ledger::{Account, AccountFlags, AccountId, Code, LedgerDescription, LedgerId};
@@ -68,9 +68,9 @@ pub struct Mapping {
     overdraft_accounts: Arc<BTreeSet<AccountRef>>,
     time_zone: Option<String>,
     /// Empty, except during an import.
-    pub(crate) directory: crate::model::directory::Directory,
+    pub directory: crate::directory::Directory,
     /// Enabled only during an import, so that no number outlives it.
-    pub(crate) ids: ids::IdCache,
+    pub ids: ids::IdCache,
 }
 
 /// The ledger account that an identifier maps to.
@@ -81,9 +81,9 @@ pub struct MappedAccount {
     pub definition: NewAccount,
     /// Whether a payment may create the account; `None` if the mapping does not specify it.
     pub opened_by_payments: Option<bool>,
-    pub(crate) number_state: crate::model::NumberState,
+    pub number_state: crate::NumberState,
     /// The name that the account gets if it is opened.
-    pub(crate) holder_name: Option<String>,
+    pub holder_name: Option<String>,
 }
 
 /// Which bank holds an account, according to the agent given with it.
@@ -112,7 +112,7 @@ impl Mapping {
         let file = path.display().to_string();
         let text = toml_file::read_to_string(path).map_err(|error| PaymentsError::Mapping {
             file: file.clone(),
-            location: crate::model::LocatedError::new(0, "", format!("cannot be read: {error}")),
+            location: crate::LocatedError::new(0, "", format!("cannot be read: {error}")),
         })?;
         Self::parse(&text, &file)
     }
@@ -458,7 +458,7 @@ fn new_mapped_account(
             metadata: Some(metadata),
         },
         opened_by_payments: Some(true),
-        number_state: crate::model::NumberState::Derived,
+        number_state: crate::NumberState::Derived,
         holder_name: None,
     }
 }

@@ -28,26 +28,26 @@ pub const CSV_COLUMNS: &[&str] = &[
 /// CSV format options that cannot be detected from a file.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, try_from = "Given")]
-pub(crate) struct CsvOptions {
+pub struct CsvOptions {
     /// The encoding to use if it cannot be detected. `None` means UTF-8.
-    pub(crate) encoding: Option<String>,
+    pub encoding: Option<String>,
     /// Whether the decimal separator is a comma instead of a point.
-    pub(crate) decimal_comma: bool,
+    pub decimal_comma: bool,
     /// The thousands separator, for amounts that are otherwise ambiguous.
-    pub(crate) thousands_separator: Option<ThousandsSeparator>,
+    pub thousands_separator: Option<ThousandsSeparator>,
     /// The field order of ambiguous dates.
-    pub(crate) date_order: Option<DateOrder>,
+    pub date_order: Option<DateOrder>,
     /// Maps the header names used in files to column names.
     columns: BTreeMap<String, String>,
     /// Columns that are not read.
     ignored: BTreeSet<String>,
     /// Whether no mapping can change these options.
-    pub(crate) is_built_in: bool,
+    pub is_built_in: bool,
 }
 
 /// A thousands separator. All kinds of spaces are equivalent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-pub(crate) enum ThousandsSeparator {
+pub enum ThousandsSeparator {
     #[serde(rename = ".")]
     Point,
     #[serde(rename = ",")]
@@ -61,7 +61,7 @@ pub(crate) enum ThousandsSeparator {
 /// The order of day, month and year.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum DateOrder {
+pub enum DateOrder {
     /// 22/11/2026
     Dmy,
     /// 11/22/2026
@@ -162,7 +162,7 @@ fn normalize_name(name: &str) -> String {
 
 impl CsvOptions {
     /// Options that do not come from a mapping. Each synonym is a normalized header name and its column.
-    pub(crate) fn built_in(synonyms: &[(&str, &str)]) -> Self {
+    pub fn built_in(synonyms: &[(&str, &str)]) -> Self {
         Self {
             columns: synonyms
                 .iter()
@@ -175,13 +175,13 @@ impl CsvOptions {
 
     /// Resolves a header name to a column, directly or through the mapping. An unknown name is returned in
     /// normalized form.
-    pub(crate) fn resolve_column(&self, heading: &str) -> String {
+    pub fn resolve_column(&self, heading: &str) -> String {
         let normalized = normalize_name(heading);
         self.columns.get(&normalized).cloned().unwrap_or(normalized)
     }
 
     /// Whether the column with this header name is ignored.
-    pub(crate) fn is_ignored(&self, heading: &str) -> bool {
+    pub fn is_ignored(&self, heading: &str) -> bool {
         let has_ignore_prefix = heading
             .get(..2)
             .is_some_and(|begin| begin.eq_ignore_ascii_case("x_"));
@@ -191,7 +191,7 @@ impl CsvOptions {
 
 impl Mapping {
     /// The CSV format options.
-    pub(crate) fn csv_options(&self) -> &CsvOptions {
+    pub fn csv_options(&self) -> &CsvOptions {
         &self.file.csv
     }
 }

@@ -1,6 +1,6 @@
 //! Errors that fail a whole file, mapping or statement. Each has a stable code.
 //!
-//! A rejected payment is not an error; see [`crate::model::Reason`].
+//! A rejected payment is not an error; see [`crate::Reason`].
 
 use std::fmt;
 
@@ -69,7 +69,7 @@ impl PortError {
     }
 }
 
-/// The error type of this crate. Importing the file again is always safe: ids are derived from the file, so
+/// The error of an import or a statement. Importing the file again is always safe: ids are derived from the file, so
 /// nothing is booked twice.
 #[derive(Debug, thiserror::Error)]
 pub enum PaymentsError {

@@ -111,7 +111,7 @@ impl Decimal {
     }
 
     /// Parses a decimal whose trailing zeros are insignificant.
-    pub(crate) fn parse_padded(text: &str) -> Result<Self, AmountError> {
+    pub fn parse_padded(text: &str) -> Result<Self, AmountError> {
         let excess_decimals = ExcessDecimals::Padding;
         Self::parse(text).map(|decimal| Self {
             excess_decimals,
@@ -120,7 +120,7 @@ impl Decimal {
     }
 
     /// Parses a decimal whose three decimals may have been meant as a thousands group.
-    pub(crate) fn parse_perhaps_thousands(text: &str) -> Result<Self, AmountError> {
+    pub fn parse_perhaps_thousands(text: &str) -> Result<Self, AmountError> {
         let excess_decimals = ExcessDecimals::Thousands;
         Self::parse(text).map(|decimal| Self {
             excess_decimals,

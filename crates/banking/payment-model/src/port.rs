@@ -1,7 +1,7 @@
 //! The ledger interfaces that imports and statements need. They are implemented over gRPC for the command
 //! line, and inside a node for its REST API.
 
-use crate::model::{PaymentsError, PortError};
+use crate::{PaymentsError, PortError};
 use ledger::EVENTS_PER_REQUEST_MAX;
 use ledger::{
     Account, AccountId, AccountReply, Balances, Code, CreateTransferResult, DescribeLedgerResult,
@@ -40,7 +40,7 @@ pub struct StoredTransfer {
 
 impl StoredTransfer {
     /// The metadata, or `null`.
-    pub(crate) fn metadata_json(&self) -> serde_json::Value {
+    pub fn metadata_json(&self) -> serde_json::Value {
         self.metadata
             .as_deref()
             .and_then(|text| serde_json::from_str(text).ok())
@@ -76,7 +76,7 @@ pub struct HistoryQuery {
 }
 
 /// The maximum number of values in one call of [`LedgerPort::visit_histories`].
-pub(crate) const HISTORY_VALUES_MAX: usize = 2_000;
+pub const HISTORY_VALUES_MAX: usize = 2_000;
 
 /// The condition that differs between the queries of [`LedgerPort::visit_histories`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +102,7 @@ impl HistoryKey {
 }
 
 impl HistoryQuery {
-    pub(crate) const ALL: Self = Self {
+    pub const ALL: Self = Self {
         debtor: None,
         ledger: LedgerId(0),
         user_data_128: 0,
@@ -207,9 +207,9 @@ pub trait LedgerPort {
     /// Fails if the request fails.
     fn number_states(
         &mut self,
-        numbers: &[crate::model::AccountNumber],
-    ) -> Result<Vec<crate::model::NumberState>, PortError> {
-        Ok(vec![crate::model::NumberState::Derived; numbers.len()])
+        numbers: &[crate::AccountNumber],
+    ) -> Result<Vec<crate::NumberState>, PortError> {
+        Ok(vec![crate::NumberState::Derived; numbers.len()])
     }
 
     /// Returns the oldest accounts with this code, up to `limit`.
@@ -363,10 +363,10 @@ pub struct EntryRow {
 }
 
 /// The ledger's limits for an account's name and for one of its aliases.
-pub(crate) const NAME_CHARS_MAX: usize = 140;
+pub const NAME_CHARS_MAX: usize = 140;
 
 /// Splits events into requests within the count and size limits of [`LedgerPort`], preserving their order.
-pub(crate) fn split_requests<T>(
+pub fn split_requests<T>(
     events: &[T],
     metadata_of: impl Fn(&T) -> Option<&str>,
 ) -> impl Iterator<Item = &[T]> {
@@ -388,11 +388,7 @@ pub(crate) fn split_requests<T>(
     })
 }
 
-pub(crate) fn check_result_count(
-    item_name: &str,
-    requested: usize,
-    received: usize,
-) -> Result<(), PaymentsError> {
+pub fn check_result_count(item_name: &str, requested: usize, received: usize) -> Result<(), PaymentsError> {
     if requested == received {
         return Ok(());
     }

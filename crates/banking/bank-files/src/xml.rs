@@ -4,8 +4,8 @@
 //! DTDs and custom entities are rejected, which rules out entity expansion. This module must not depend on
 //! any particular message.
 
-use crate::model::{LocatedError, PaymentsError};
-use crate::readers::text::{self, TextReader};
+use crate::text::{self, TextReader};
+use payment_model::{LocatedError, PaymentsError};
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::name::ResolveResult;
 use quick_xml::reader::NsReader;
@@ -91,12 +91,12 @@ impl<'a> Cursor<'a> {
     }
 
     /// How many elements are open.
-    pub(crate) fn depth(&self) -> usize {
+    pub fn depth(&self) -> usize {
         self.parent_path_lengths.len()
     }
 
     /// The current element path.
-    pub(crate) fn path(&self) -> &str {
+    pub fn path(&self) -> &str {
         &self.path
     }
 
@@ -108,7 +108,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// From now on only elements of this namespace are visited.
-    pub(crate) fn restrict_to_namespace(&mut self, namespace: Option<String>) {
+    pub fn restrict_to_namespace(&mut self, namespace: Option<String>) {
         self.namespace = namespace;
     }
 
@@ -128,7 +128,7 @@ impl<'a> Cursor<'a> {
         matches!(found, ResolveResult::Bound(namespace) if namespace.0 == required)
     }
 
-    pub(crate) fn malformed_error(&mut self, text: impl Into<String>) -> PaymentsError {
+    pub fn malformed_error(&mut self, text: impl Into<String>) -> PaymentsError {
         let line = self.line();
         PaymentsError::Xml(LocatedError::new(line, self.path.as_str(), text))
     }
@@ -140,14 +140,14 @@ impl<'a> Cursor<'a> {
     }
 
     /// Like [`Cursor::content_error`], for a child element that has already been closed.
-    pub(crate) fn content_error_in(&mut self, child: &str, text: &str) -> PaymentsError {
+    pub fn content_error_in(&mut self, child: &str, text: &str) -> PaymentsError {
         let line = self.line();
         PaymentsError::Content(LocatedError::new(line, format!("{}/{child}", self.path), text))
     }
 
     /// Like [`Cursor::visit_children`], but rejects the file if a child listed in `unique_names` occurs twice,
     /// because the intended value is ambiguous.
-    pub(crate) fn visit_unique_children(
+    pub fn visit_unique_children(
         &mut self,
         unique_names: &[&str],
         mut visit: impl FnMut(&mut Self, &Tag) -> Result<(), PaymentsError>,
@@ -167,7 +167,7 @@ impl<'a> Cursor<'a> {
 
     /// Visits every element in the file, at any depth, and skips text. The children of an element that
     /// `visit` has consumed are not visited.
-    pub(crate) fn visit_descendants(
+    pub fn visit_descendants(
         &mut self,
         mut visit: impl FnMut(&mut Self, &Tag) -> Result<(), PaymentsError>,
     ) -> Result<(), PaymentsError> {
@@ -243,21 +243,14 @@ impl<'a> Cursor<'a> {
     }
 
     /// Adds the text of the open element and of those below it with one of these names. It accepts any structure.
-    pub(crate) fn collect_texts(
-        &mut self,
-        names: &[&str],
-        texts: &mut Vec<String>,
-    ) -> Result<(), PaymentsError> {
+    pub fn collect_texts(&mut self, names: &[&str], texts: &mut Vec<String>) -> Result<(), PaymentsError> {
         self.visit_texts(&mut |name, text| {
             texts.extend(name.is_none_or(|it| names.contains(&it)).then_some(text));
         })
     }
 
     /// Reads the open element to its end, and passes on each text with the name of the element that was last opened in it.
-    pub(crate) fn visit_texts(
-        &mut self,
-        visit: &mut dyn FnMut(Option<&str>, String),
-    ) -> Result<(), PaymentsError> {
+    pub fn visit_texts(&mut self, visit: &mut dyn FnMut(Option<&str>, String)) -> Result<(), PaymentsError> {
         let (depth, mut text) = (self.parent_path_lengths.len(), String::new());
         let mut name: Option<String> = None;
         while self.parent_path_lengths.len() >= depth {
@@ -279,7 +272,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Stores the text of the open element in `target`. Fails if that already has a value.
-    pub(crate) fn read_text_into(&mut self, target: &mut Option<String>) -> Result<(), PaymentsError> {
+    pub fn read_text_into(&mut self, target: &mut Option<String>) -> Result<(), PaymentsError> {
         if target.is_some() {
             return Err(self.content_error("occurs twice"));
         }
@@ -317,7 +310,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Bytes of the file read so far.
-    pub(crate) fn bytes_read(&self) -> u64 {
+    pub fn bytes_read(&self) -> u64 {
         self.reader.get_ref().bytes_read()
     }
 

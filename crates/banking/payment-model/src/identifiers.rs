@@ -7,7 +7,7 @@ mod iban;
 mod normalize;
 
 pub use iban::{make_iban, parse_iban};
-pub(crate) use normalize::normalize_char;
+pub use normalize::normalize_char;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -207,7 +207,7 @@ pub fn same_bank(a: &str, b: &str) -> bool {
 }
 
 /// Strips the quoting that spreadsheets use to force a text value: `'12` and `="12"`.
-pub(crate) fn strip_text_quoting(text: &str) -> &str {
+pub fn strip_text_quoting(text: &str) -> &str {
     let text = text.trim();
     let formula = text.strip_prefix("=\"").and_then(|text| text.strip_suffix('"'));
     formula.or(text.strip_prefix('\'')).unwrap_or(text)

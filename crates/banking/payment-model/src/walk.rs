@@ -1,7 +1,7 @@
 //! The interface between the readers and the import: a file that is walked payment by payment, as often as
 //! needed, without ever being held in memory.
 
-use crate::model::{Batch, Initiation, Payment, PaymentsError, Progress, SourceFormat, Stage};
+use crate::{Batch, Initiation, Payment, PaymentsError, Progress, SourceFormat, Stage};
 
 /// A payment encountered during a walk.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ pub trait PaymentFile: Send {
 const PAYMENTS_PER_PROGRESS_UPDATE: u64 = 1_000;
 
 /// Walks a file and collects every payment. Use it only for files that are known to be small.
-pub(crate) fn collect_payments(
+pub fn collect_payments(
     total_bytes: u64,
     progress: &mut dyn FnMut(Progress),
     walk: impl FnOnce(&mut Visitor<'_>) -> Result<Initiation, PaymentsError>,

@@ -1,6 +1,6 @@
 //! Import outcomes per payment, batch and file, and the mapping from ledger results to reason codes.
 
-use crate::model::{AccountRef, Decimal, DeclaredTotals, Initiation, Issue, Party, Reason, SourceFormat};
+use crate::{AccountRef, Decimal, DeclaredTotals, Initiation, Issue, Party, Reason, SourceFormat};
 use jiff::civil::Date;
 use ledger::{CreateTransferResult, TransferId};
 
@@ -110,7 +110,7 @@ pub struct ImportReport {
     pub declared_totals: DeclaredTotals,
     /// Issues that rejected the whole file.
     pub issues: Vec<Issue>,
-    /// Identifies this file in a [`Confirmation`](crate::model::Confirmation).
+    /// Identifies this file in a [`Confirmation`](crate::Confirmation).
     pub confirmation_code: u32,
     /// Counts of all its payments.
     pub totals: OutcomeCounts,
@@ -172,7 +172,7 @@ impl BatchReport {
 
 impl ImportReport {
     /// Creates the report as it is before any payment has an outcome.
-    pub(crate) fn new(file: &Initiation, confirmation_code: u32) -> Self {
+    pub fn new(file: &Initiation, confirmation_code: u32) -> Self {
         Self {
             source: file.source,
             message_id: file.message_id.clone(),
@@ -242,7 +242,7 @@ fn rejection_json(batch: &BatchReport, payment: &PaymentReport) -> Option<serde_
 }
 
 /// Creates a rejection with a single issue.
-pub(crate) fn rejected_outcome(line: u64, path: &str, reason: Reason, text: String) -> Outcome {
+pub fn rejected_outcome(line: u64, path: &str, reason: Reason, text: String) -> Outcome {
     Outcome::Refused(vec![Issue {
         line,
         path: path.to_owned(),

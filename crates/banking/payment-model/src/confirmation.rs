@@ -1,6 +1,6 @@
 //! An operator's approval to pay rows that duplicate detection has held back.
 
-use crate::model::SuspicionKind;
+use crate::SuspicionKind;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
@@ -15,7 +15,7 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
-    pub(crate) fn covers(&self, code: u32, row: u64, kind: SuspicionKind) -> bool {
+    pub fn covers(&self, code: u32, row: u64, kind: SuspicionKind) -> bool {
         let is_listed = |rows: &Vec<RangeInclusive<u64>>| rows.iter().any(|rows| rows.contains(&row));
         self.code == code
             && self

@@ -1,6 +1,6 @@
 //! Converts the execution dates and times in payment files to days in the bank's time zone.
 
-use crate::model::Mapping;
+use crate::Mapping;
 use jiff::Timestamp;
 use jiff::civil::{Date, Time, date};
 use jiff::fmt::temporal::Pieces;
@@ -9,7 +9,7 @@ use ledger::TimestampNs;
 use serde::{Deserialize, Serialize};
 
 /// German payment software uses this date to mean "execute immediately".
-pub(crate) const IMMEDIATE_DATE: Date = date(1999, 1, 1);
+pub const IMMEDIATE_DATE: Date = date(1999, 1, 1);
 
 /// A date as written in a file, with an optional time of day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +49,7 @@ impl From<Date> for StatedTime {
 
 impl StatedTime {
     /// Parses `xs:date` or `xs:dateTime`.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let (date, rest) = text.split_at_checked(10)?;
         let date: Date = date.parse().ok()?;
         match rest.chars().next() {
@@ -60,7 +60,7 @@ impl StatedTime {
     }
 
     /// Parses a time of day in ISO 8601 or a common spreadsheet format.
-    pub(crate) fn with_time(date: Date, text: &str) -> Option<Self> {
+    pub fn with_time(date: Date, text: &str) -> Option<Self> {
         // XML Schema allows this for the end of a day.
         if let Some(rest) = text.strip_prefix("24:00:00") {
             return Self::with_time(date.tomorrow().ok()?, &format!("00:00:00{rest}"));
@@ -88,27 +88,27 @@ impl StatedTime {
 
 /// A calendar day, as the number of days since 0000-01-01. Earlier dates are clamped to that day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Day(pub(crate) u32);
+pub struct Day(pub u32);
 
 impl Day {
-    pub(crate) fn from_date(date: Date) -> Self {
+    pub fn from_date(date: Date) -> Self {
         Self(u32::try_from(date.duration_since(Date::ZERO).as_hours() / 24).unwrap_or(0))
     }
 
-    pub(crate) fn date(self) -> Date {
+    pub fn date(self) -> Date {
         Date::ZERO.saturating_add(jiff::SignedDuration::from_hours(24 * i64::from(self.0)))
     }
 }
 
 /// Encodes 2026-11-22 as 20261122, the format of a payment's `user_data_32`.
-pub(crate) fn encode_date(date: Date) -> u32 {
+pub fn encode_date(date: Date) -> u32 {
     let year = u32::try_from(date.year()).unwrap_or(0);
     let (month, day) = (date.month().unsigned_abs(), date.day().unsigned_abs());
     year * 10_000 + u32::from(month) * 100 + u32::from(day)
 }
 
 /// Decodes the date in a `user_data_32`, if it holds one.
-pub(crate) fn decode_date(number: u32) -> Option<Date> {
+pub fn decode_date(number: u32) -> Option<Date> {
     let year = i16::try_from(number / 10_000).ok()?;
     let date = Date::new(year, (number / 100 % 100) as i8, (number % 100) as i8);
     date.ok().filter(|date| *date != IMMEDIATE_DATE)
@@ -116,25 +116,25 @@ pub(crate) fn decode_date(number: u32) -> Option<Date> {
 
 /// When a payment is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct DueTime {
+pub struct DueTime {
     /// The date in the bank's time zone.
-    pub(crate) date: Date,
-    pub(crate) at: Timestamp,
+    pub date: Date,
+    pub at: Timestamp,
     /// Whether the file states a time of day.
     pub(crate) has_time: bool,
 }
 
 /// The bank's time zone, and the time of one import.
 #[derive(Clone, Debug)]
-pub(crate) struct Calendar {
+pub struct Calendar {
     zone: TimeZone,
-    pub(crate) now: Timestamp,
+    pub now: Timestamp,
     /// How many days apart two payments may be and still match, if one of them is undated.
-    pub(crate) undated_window_days: u32,
+    pub undated_window_days: u32,
 }
 
 impl Calendar {
-    pub(crate) fn new(mapping: &Mapping, now: Timestamp) -> Self {
+    pub fn new(mapping: &Mapping, now: Timestamp) -> Self {
         Self {
             zone: mapping.zone(),
             now,
@@ -142,21 +142,21 @@ impl Calendar {
         }
     }
 
-    pub(crate) fn today(&self) -> Date {
+    pub fn today(&self) -> Date {
         self.date_at(self.now)
     }
 
-    pub(crate) fn date_at(&self, at: Timestamp) -> Date {
+    pub fn date_at(&self, at: Timestamp) -> Date {
         self.zone.to_datetime(at).date()
     }
 
-    pub(crate) fn is_within_undated_window(&self, one: Day, other: Day) -> bool {
+    pub fn is_within_undated_window(&self, one: Day, other: Day) -> bool {
         one.0.abs_diff(other.0) <= self.undated_window_days
     }
 
     /// Resolves a stated date or time in the bank's time zone. Returns `None` for the date that means
     /// "execute immediately".
-    pub(crate) fn due_time(&self, stated: StatedTime) -> Option<DueTime> {
+    pub fn due_time(&self, stated: StatedTime) -> Option<DueTime> {
         if stated.date == IMMEDIATE_DATE {
             return None;
         }
@@ -183,13 +183,13 @@ impl Calendar {
     }
 
     /// Returns the start of a day, clamped to the range of ledger timestamps.
-    pub(crate) fn start_of(&self, day: Day) -> TimestampNs {
+    pub fn start_of(&self, day: Day) -> TimestampNs {
         self.due_time(day.date().into())
             .map_or(TimestampNs(0), |due| to_ledger_time(due.at))
     }
 
     /// Formats the due date or time for messages.
-    pub(crate) fn format_due(&self, due: DueTime) -> String {
+    pub fn format_due(&self, due: DueTime) -> String {
         match due.has_time {
             true => due
                 .at
@@ -200,12 +200,12 @@ impl Calendar {
     }
 }
 
-pub(crate) fn to_ledger_time(at: Timestamp) -> TimestampNs {
+pub fn to_ledger_time(at: Timestamp) -> TimestampNs {
     TimestampNs(at.as_nanosecond().clamp(0, TimestampNs::MAX.0.into()) as u64)
 }
 
 /// Formats a timestamp as `xs:dateTime`, to the second, with the zone's offset at that time.
-pub(crate) fn format_date_time(at: TimestampNs, zone: &TimeZone) -> String {
+pub fn format_date_time(at: TimestampNs, zone: &TimeZone) -> String {
     let at = to_timestamp(at);
     let offset = zone.to_offset(at).seconds();
     // Some historical offsets include seconds, which the schema does not allow.
@@ -217,6 +217,6 @@ pub(crate) fn format_date_time(at: TimestampNs, zone: &TimeZone) -> String {
 }
 
 /// Converts a ledger timestamp. Ledger timestamps end in the year 2554, well within the supported range.
-pub(crate) fn to_timestamp(at: TimestampNs) -> Timestamp {
+pub fn to_timestamp(at: TimestampNs) -> Timestamp {
     Timestamp::from_nanosecond(i128::from(at.0)).unwrap_or(Timestamp::MAX)
 }

@@ -2,7 +2,7 @@
 //!
 //! The byte layout must never change. It is described in `docs/reference/payment-files.md`.
 
-use crate::model::AccountRef;
+use crate::AccountRef;
 use aws_lc_rs::digest::SHA256;
 use ledger::{AccountId, TransferId};
 use std::collections::HashMap;
@@ -31,7 +31,7 @@ pub fn is_opened_by_import(account: &ledger::Account) -> bool {
 
 impl AccountKind {
     /// The key under which an account's metadata stores its identifier.
-    pub(crate) fn metadata_key(self) -> &'static str {
+    pub fn metadata_key(self) -> &'static str {
         match self {
             Self::Own => "account",
             Self::Clearing => "clearing",
@@ -125,7 +125,7 @@ impl IdCache {
             .or_insert_with(|| id128(domain, parts))
     }
 
-    pub(crate) fn account_id(&self, kind: AccountKind, account: &AccountRef, currency: &str) -> AccountId {
+    pub fn account_id(&self, kind: AccountKind, account: &AccountRef, currency: &str) -> AccountId {
         AccountId(self.id128("account", &account_parts(kind, account, currency)))
     }
 
@@ -170,7 +170,7 @@ pub fn file_reference(initiator: &str, message_id: &str) -> u64 {
 }
 
 /// SHA-256 in hexadecimal.
-pub(crate) fn sha256_hex(bytes: &[u8]) -> String {
+pub fn sha256_hex(bytes: &[u8]) -> String {
     use std::fmt::Write;
     let hash = aws_lc_rs::digest::digest(&SHA256, bytes);
     hash.as_ref()

@@ -1,10 +1,10 @@
 //! Account numbers, and which accounts they name.
 
-use crate::model::{AccountKind, AccountRef, Mapping, account_id};
+use crate::{AccountKind, AccountRef, Mapping, account_id};
 use ledger::AccountId;
 use std::collections::HashMap;
 
-/// The most numbers in one call of [`crate::model::LedgerPort::number_states`].
+/// The most numbers in one call of [`crate::LedgerPort::number_states`].
 pub const NUMBERS_PER_CALL_MAX: usize = 4_000;
 
 /// An IBAN or another account number, in one currency.
@@ -49,19 +49,19 @@ pub enum NumberState {
 }
 
 /// The states other than [`NumberState::Derived`], by derived id.
-pub(crate) type Directory = HashMap<AccountId, NumberState>;
+pub type Directory = HashMap<AccountId, NumberState>;
 
 impl Mapping {
     /// A copy that maps the numbers of one file as the directory does.
-    pub(crate) fn with_directory(&self, directory: Directory) -> Self {
+    pub fn with_directory(&self, directory: Directory) -> Self {
         let mut mapping = self.clone();
         mapping.directory = directory;
-        mapping.ids = crate::model::ids::IdCache::enabled();
+        mapping.ids = crate::ids::IdCache::enabled();
         mapping
     }
 
     /// The id of the account that one of the file's numbers names.
-    pub(crate) fn own_account_id(&self, account: &AccountRef, currency: &str) -> AccountId {
+    pub fn own_account_id(&self, account: &AccountRef, currency: &str) -> AccountId {
         let derived = self.ids.account_id(AccountKind::Own, account, currency);
         match self.directory.get(&derived) {
             Some(NumberState::Assigned(id)) => *id,
@@ -70,10 +70,7 @@ impl Mapping {
     }
 
     /// Redirects an account with a derived id to the one that has its number.
-    pub(crate) fn apply_directory(
-        &self,
-        mut account: crate::model::MappedAccount,
-    ) -> crate::model::MappedAccount {
+    pub(crate) fn apply_directory(&self, mut account: crate::MappedAccount) -> crate::MappedAccount {
         account.number_state = self
             .directory
             .get(&account.id())

@@ -1,22 +1,26 @@
-//! What every layer shares: payments, amounts, identifiers, dates, the mapping, outcomes, and the interface to the ledger.
+//! What the importer and the node share: payments, amounts, identifiers, dates, the mapping, outcomes, and the importer's
+//! interface to the ledger.
+//!
+//! It reads no payment file, so that an edit in the importer does not rebuild the gateway.
 
 pub mod account_names;
-pub(crate) mod calendar;
-pub(crate) mod confirmation;
-pub(crate) mod directory;
-pub(crate) mod error;
-pub(crate) mod identifiers;
-pub(crate) mod ids;
-pub(crate) mod iso4217;
-pub(crate) mod mapping;
-pub(crate) mod money;
-pub(crate) mod outcome;
-pub(crate) mod payment;
-pub(crate) mod port;
-pub(crate) mod progress;
-pub(crate) mod sums;
-pub(crate) mod uetr;
-pub(crate) mod walk;
+pub mod calendar;
+mod confirmation;
+pub mod directory;
+mod error;
+pub mod identifiers;
+pub mod ids;
+mod iso4217;
+pub mod mapping;
+mod money;
+pub mod outcome;
+mod payment;
+pub mod port;
+mod progress;
+pub mod references;
+pub mod sums;
+pub mod uetr;
+pub mod walk;
 
 pub use calendar::StatedTime;
 pub use confirmation::Confirmation;
@@ -39,4 +43,5 @@ pub use outcome::{
 pub use payment::*;
 pub use port::*;
 pub use progress::{Progress, Stage};
+pub use references::{cancellation_marker, canonical_entry_number};
 pub use walk::{PaymentFile, VisitedPayment, Visitor, WalkEvent};

@@ -3,7 +3,7 @@
 use super::csv::CsvOptions;
 use super::rule_index::RuleIndex;
 use super::{Currency, bank_key};
-use crate::model::{AccountRef, LocatedError, identifiers, iso4217};
+use crate::{AccountRef, LocatedError, identifiers, iso4217};
 use ledger::{AccountFlags, LedgerId};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,7 +143,7 @@ pub(super) struct OwnAccountRule {
     #[serde(default, rename = "per_currency")]
     _per_currency: bool,
     /// Whether a payment opens a missing account instead of being rejected. The default is inferred from the
-    /// bank's past practice; see [`crate::booking::accounts`].
+    /// bank's past practice; see `booking::accounts` in `payments`.
     pub(super) opened_by_payments: Option<bool>,
 }
 

@@ -1,7 +1,7 @@
 //! The format-independent payment model that the readers pass to the import.
 
-use crate::model::calendar::Calendar;
-use crate::model::{AccountRef, Decimal, StatedTime};
+use crate::calendar::Calendar;
+use crate::{AccountRef, Decimal, StatedTime};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -101,7 +101,7 @@ pub struct Initiation {
 
 impl Initiation {
     /// The file's creation date in the bank's time zone, if stated.
-    pub(crate) fn creation_date(&self, calendar: &Calendar) -> Option<Date> {
+    pub fn creation_date(&self, calendar: &Calendar) -> Option<Date> {
         Some(
             calendar
                 .due_time(StatedTime::parse(self.created.as_deref()?)?)?
@@ -110,7 +110,7 @@ impl Initiation {
     }
 
     /// The file's creation time, if it has a UTC offset. Only then does its date depend on the bank's time zone.
-    pub(crate) fn creation_instant(&self) -> Option<jiff::Timestamp> {
+    pub fn creation_instant(&self) -> Option<jiff::Timestamp> {
         let stated = StatedTime::parse(self.created.as_deref()?)?;
         stated
             .offset?

@@ -21,7 +21,7 @@ pub(super) fn normalize_text(text: &str) -> String {
     if is_electronic(text) {
         return text.to_owned();
     }
-    let visible = crate::model::identifiers::strip_text_quoting(text)
+    let visible = crate::identifiers::strip_text_quoting(text)
         .chars()
         .filter(|c| !is_invisible(*c));
     let normalized: String = visible.map(normalize_char).collect();
@@ -53,7 +53,7 @@ fn is_invisible(c: char) -> bool {
 }
 
 /// Maps full-width characters, Arabic-Indic digits, and all kinds of spaces and dashes to ASCII.
-pub(crate) fn normalize_char(c: char) -> char {
+pub fn normalize_char(c: char) -> char {
     let digit = |zero: char| char::from_digit(u32::from(c) - u32::from(zero), 10).unwrap_or(c);
     match c {
         '\u{ff01}'..='\u{ff5e}' => char::from_u32(u32::from(c) - 0xfee0).unwrap_or(c),

@@ -1,6 +1,6 @@
 //! The names by which people refer to accounts. A name can be interpreted in several ways.
 
-use crate::model::{AccountKind, AccountRef, Mapping, account_id};
+use crate::{AccountKind, AccountRef, Mapping, account_id};
 use ledger::AccountId;
 use std::collections::BTreeSet;
 
@@ -44,7 +44,7 @@ pub fn clearing_owner(name: &str) -> u128 {
         scheme: String::new(),
         id: name.trim().to_owned(),
     };
-    crate::model::account_reference(AccountKind::Clearing, &account)
+    crate::account_reference(AccountKind::Clearing, &account)
 }
 
 /// Explains why no account has this name in any of these currencies.

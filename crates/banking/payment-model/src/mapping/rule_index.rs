@@ -3,7 +3,7 @@
 use super::bank_key;
 use super::file::{ClearingRule, MappingFile, OwnAccountRule};
 use super::prefixes::PrefixIndex;
-use crate::model::AccountRef;
+use crate::AccountRef;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug)]

@@ -3,9 +3,8 @@
 //! Invalid bytes are errors and are never replaced. The encoding is never guessed: it must follow from the
 //! bytes, a declaration or the mapping.
 
-use crate::model::{LocatedError, PaymentsError};
-use crate::readers::verified_file;
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use payment_model::{LocatedError, PaymentsError};
 use std::io::{self, BufRead, Read};
 use text_input::encoding::{declared_encoding, utf16_without_bom};
 
@@ -210,18 +209,18 @@ impl<'a> TextReader<'a> {
     }
 
     /// The current line, from 1.
-    pub(crate) fn line(&self) -> u64 {
+    pub fn line(&self) -> u64 {
         1 + self.consumed_lines
     }
 
     /// Bytes of the file read so far.
-    pub(crate) fn bytes_read(&self) -> u64 {
+    pub fn bytes_read(&self) -> u64 {
         self.bytes_read
     }
 
     /// Sets an approximate limit on the bytes that may be consumed before the next call. Without it, a caller
     /// that accumulates text could buffer the whole file.
-    pub(crate) fn set_read_limit(&mut self, bytes: usize) {
+    pub fn set_read_limit(&mut self, bytes: usize) {
         self.read_limit = bytes;
     }
 
@@ -234,7 +233,7 @@ impl<'a> TextReader<'a> {
             }
             if self.raw_offset == self.raw_end {
                 let is_first = self.bytes_read == 0;
-                self.raw_end = verified_file::read_full(&mut self.source, &mut self.raw)?;
+                self.raw_end = read_full(&mut self.source, &mut self.raw)?;
                 self.raw_offset = if is_first {
                     self.text_encoding.bom_length.min(self.raw_end)
                 } else {
@@ -310,14 +309,14 @@ struct DecodeError(LocatedError);
 struct ReadLimitExceeded;
 
 /// Whether the error means that the read limit was exceeded.
-pub(crate) fn is_read_limit_exceeded(error: &io::Error) -> bool {
+pub fn is_read_limit_exceeded(error: &io::Error) -> bool {
     error
         .get_ref()
         .is_some_and(|inner| inner.is::<ReadLimitExceeded>())
 }
 
 /// Converts an I/O error that originated in a [`TextReader`].
-pub(crate) fn to_payments_error(error: &io::Error) -> PaymentsError {
+pub fn to_payments_error(error: &io::Error) -> PaymentsError {
     match error
         .get_ref()
         .and_then(|inner| inner.downcast_ref::<DecodeError>())
@@ -325,6 +324,20 @@ pub(crate) fn to_payments_error(error: &io::Error) -> PaymentsError {
         Some(DecodeError(location)) => PaymentsError::Encoding(location.clone()),
         None => PaymentsError::Read(io::Error::new(error.kind(), error.to_string())),
     }
+}
+
+/// Reads until the buffer is full or the file ends.
+pub fn read_full(source: &mut (impl Read + ?Sized), chunk: &mut [u8]) -> io::Result<usize> {
+    let mut filled = 0;
+    while filled < chunk.len() {
+        match source.read(&mut chunk[filled..]) {
+            Ok(0) => break,
+            Ok(read) => filled += read,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(filled)
 }
 
 #[cfg(test)]

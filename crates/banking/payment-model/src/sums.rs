@@ -1,12 +1,12 @@
 //! Checks a header's declared count and control sum against the payments. A mismatch rejects the whole group
 //! or batch.
 
-use crate::model::{Decimal, DeclaredTotals, Issue, Payment, Reason};
+use crate::{Decimal, DeclaredTotals, Issue, Payment, Reason};
 
 /// The running count and sum of payments.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ControlTotals {
-    pub(crate) count: u64,
+pub struct ControlTotals {
+    pub count: u64,
     /// `None` if the sum cannot be computed.
     sum: Option<Decimal>,
     /// The line of the first payment without a valid amount; 0 if there is none.
@@ -24,7 +24,7 @@ impl Default for ControlTotals {
 }
 
 impl ControlTotals {
-    pub(crate) fn add(&mut self, payment: &Payment) {
+    pub fn add(&mut self, payment: &Payment) {
         self.count += 1;
         if payment.amount.is_none() && self.first_invalid_line == 0 {
             self.first_invalid_line = payment.line;
@@ -33,7 +33,7 @@ impl ControlTotals {
     }
 
     /// Returns the mismatches with a header's declared totals. `element` is the header's element name.
-    pub(crate) fn check(&self, declared: DeclaredTotals, element: &str) -> Vec<Issue> {
+    pub fn check(&self, declared: DeclaredTotals, element: &str) -> Vec<Issue> {
         let mut issues = Vec::new();
         let mut add_issue = |line, path: &str, reason, text| {
             issues.push(Issue {

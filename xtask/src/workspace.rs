@@ -160,7 +160,7 @@ mod tests {
                 "shanraq-wire",
             ),
             ("docs/reference/ledger.md", "shanraq-ledger", "node"),
-            ("docs/runbooks/new.md", "shanraq", "node"),
+            ("docs/runbooks/new.md", "command-line", "node"),
             ("deploy/helm/shanraq/dashboards/new.json", "rollout", "node"),
         ] {
             let found = workspace.affected_by(&[file.to_owned()]).unwrap();

@@ -57,7 +57,7 @@ impl Step {
             Self::Dashboards => &[Under(&["deploy/", "testing/e2e/python/"])],
             Self::Workflows => &[Under(&[".github/"])],
             Self::Manifests => &[Under(&["deploy/"])],
-            Self::Chart => &[BuildSettings, Under(&["deploy/", "crates/deployment/", "crates/shanraq/src/",
+            Self::Chart => &[BuildSettings, Under(&["deploy/", "crates/deployment/", "crates/cli/command-line/",
                 "testing/e2e/deployment-forms/", "docs/reference/deployment-forms.md"])],
         }
     }

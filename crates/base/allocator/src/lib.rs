@@ -1,7 +1,7 @@
 //! The binary's memory allocator, which reports every allocation to the memory budget.
 //!
 //! Its entry points are compiled in the crate that declares it, and every allocation calls them. They have a crate of
-//! their own so that they are optimized in profiles in which the binary's crate is not.
+//! their own so that they are optimized in profiles in which the commands are not.
 
 use budget::heap::record;
 use budget::resident::AllocatorControls;

@@ -18,7 +18,7 @@ const PROGRAMS: &[&str] = &[
 const PORTS: &[&str] = &["2379", "5000", "7400", "7410", "7411", "7480", "8008"];
 
 fn repository_root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
 
 /// Returns every line of every shell block, with the name of its page.

@@ -3,10 +3,10 @@
 use clap::{Arg, Command};
 use std::fmt::Write as _;
 
-const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/cli.md");
+const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/cli.md");
 
 fn render_page() -> String {
-    let mut root = crate::command_line().name("shanraq");
+    let mut root = crate::command_line();
     let about = root.get_long_about().unwrap().to_string();
     let mut page = format!(
         "# Command line reference\n\nThis page is generated from the binary. `shanraq COMMAND --help` prints the same text.\n\n{}\n\n| task | commands |\n| --- | --- |\n",

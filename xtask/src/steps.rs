@@ -290,7 +290,7 @@ fn run_quick_start_twice() -> Result<()> {
     let folder = tempfile::tempdir()?;
     for _ in 0..2 {
         run_command(
-            Command::new(&binary)
+            binary::isolated(&binary)
                 .args(["up", "--once", "--dir"])
                 .arg(folder.path().join("data")),
         )?;

@@ -122,7 +122,7 @@ struct Node {
 impl Node {
     fn start(directory: &Path) -> Self {
         let log = directory.join("log");
-        let mut server = Command::new(harness::binary::path())
+        let mut server = harness::binary::shanraq()
             .args(["serve", "--json", "--listen", "127.0.0.1:0", "--config"])
             .arg(directory.join("node.toml"))
             .arg("--dir")

@@ -156,7 +156,7 @@ directories = {{ config = "{directory}/etc", data = "{directory}/data", run = "{
     }
 
     fn run(&self, args: &[&str]) -> Output {
-        let mut command = Command::new(harness::binary::path());
+        let mut command = harness::binary::shanraq();
         command.args(args).current_dir(self.0.path()).output().unwrap()
     }
 

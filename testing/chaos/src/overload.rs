@@ -14,7 +14,6 @@ use local_cluster::{HostMode, LocalCluster};
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -91,7 +90,7 @@ fn start_cluster(options: &Options) -> Result<LocalCluster> {
         options.dir.join("cluster.toml"),
         toml::to_string_pretty(local.topology())?,
     )?;
-    let mut command = Command::new(&options.binary);
+    let mut command = tooling::binary::isolated(&options.binary);
     capture(
         command
             .args(["cluster", "up", "--detach", "--dir"])

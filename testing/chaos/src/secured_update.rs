@@ -154,7 +154,7 @@ impl Hosts<'_> {
     /// Runs a `cluster` command of this binary, and waits until the binary finds the cluster healthy.
     fn operate(&self, binary: &Path, line: &str) {
         let succeeds = |line: &str| {
-            let mut command = Command::new(binary);
+            let mut command = tooling::binary::isolated(binary);
             command
                 .arg("cluster")
                 .args(line.split(' '))

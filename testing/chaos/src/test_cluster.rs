@@ -273,7 +273,7 @@ impl TestCluster {
         command.arg("--key-file").arg(config.join("ledger-keys"));
         command.args(["--durability", "standbys", "--standbys", &names.join(",")]);
         capture(command.arg("--to").arg(copy)).context("copying the journal")?;
-        let mut command = Command::new(&self.commands.program);
+        let mut command = tooling::binary::isolated(&self.commands.program);
         let output = capture(command.args(["verify", "--dir"]).arg(copy)).context("verifying the copy")?;
         std::fs::remove_dir_all(copy)?;
         Ok(output.trim().to_owned())

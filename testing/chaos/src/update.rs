@@ -12,7 +12,6 @@ use anyhow::{Context, Result, bail, ensure};
 use client::{Client, ledger};
 use ledger::{AccountId, Amount, Code, TimestampNs, Transfer, TransferFlags, TransferId};
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tooling::cluster::{Cluster, StopOnDrop};
@@ -43,7 +42,7 @@ impl Update {
     fn migrate(&self, primary_address: &str) -> Result<()> {
         let url = format!("postgresql://shanraq_owner@{primary_address}:5432/shanraq");
         for schema in ["journal", "projection"] {
-            let mut migrate = Command::new(&self.new.program);
+            let mut migrate = tooling::binary::isolated(&self.new.program);
             migrate.args([schema, "migrate", "--url", &url, "--password-file"]);
             capture(migrate.arg(self.old.directory.join("secrets/owner")))?;
         }

@@ -157,15 +157,12 @@ fn run_examples(examples: &[Example], address: &str, shanraq: &Path) -> Result<V
             )
         })
         .collect();
-    let output = Command::new("bash")
+    let output = tooling::binary::isolated("bash")
         .args(["-euo", "pipefail", "-c", &script])
         .current_dir(folder.path())
         .env("PATH", std::env::join_paths(path)?)
         .env("SHANRAQ_ADDRESS", address)
-        // Keep the developer's own API keys out of the test.
         .env("HOME", folder.path())
-        .env_remove("XDG_CONFIG_HOME")
-        .env_remove("SHANRAQ_KEY_FILE")
         .output()
         .context("cannot start bash")?;
     let printed = String::from_utf8(output.stdout)?;

@@ -43,7 +43,7 @@ pub fn run_test(options: &Options) -> Result<()> {
     let store = LogStore::install(folder.join("store"))?;
     let running_store = store.start()?;
     let address = format!("http://127.0.0.1:{PORT}");
-    run(Command::new(&program).args(["logs", "prepare", "--to", &address]))?;
+    run(binary::isolated(&program).args(["logs", "prepare", "--to", &address]))?;
     start_with_store(&cluster, &address)?;
     let result = run_outage(options, &cluster, &store, running_store);
     // Stop the cluster even if the test failed.
@@ -105,7 +105,7 @@ fn run_load(cluster: &Cluster) -> Result<()> {
         host.context("the host has no address")?,
         ports["balancer_api"]
     );
-    let mut command = Command::new(&cluster.program);
+    let mut command = binary::isolated(&cluster.program);
     command.args([
         "bench",
         "--workload",

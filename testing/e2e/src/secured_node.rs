@@ -5,7 +5,6 @@ use anyhow::Result;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use tempfile::TempDir;
 use tooling::node::Node;
 use tooling::process::capture;
@@ -23,7 +22,7 @@ impl SecuredNode {
     pub fn start(shanraq: &Path) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("shanraq-closed-").tempdir()?;
         let run = |arguments: &[&str]| {
-            let mut command = Command::new(shanraq);
+            let mut command = tooling::binary::isolated(shanraq);
             let command = command.args(arguments).current_dir(folder.path());
             capture(
                 command

@@ -5,6 +5,8 @@ use serde_json::Value;
 use std::process::{Command, Output};
 use std::sync::LazyLock;
 
+pub use tooling::binary::isolated;
+
 /// The binary under test: that of `cargo xtask --binary`, or else the one that `CARGO_BIN_EXE_shanraq` names. Cargo and
 /// nextest set that variable for the tests of `crates/shanraq`.
 pub fn path() -> &'static str {
@@ -16,13 +18,9 @@ pub fn path() -> &'static str {
     &PATH
 }
 
-/// Returns a command for the binary, which ignores the address and the key file of the developer's shell.
+/// Returns an [`isolated`] command for the binary.
 pub fn shanraq() -> Command {
-    let mut command = Command::new(path());
-    command
-        .env_remove("SHANRAQ_ADDRESS")
-        .env_remove("SHANRAQ_KEY_FILE");
-    command
+    isolated(path())
 }
 
 /// A command's exit code and output.

@@ -12,7 +12,6 @@ use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use tooling::binary;
 use tooling::machine::Machine;
 use tooling::process::{capture, format_command};
@@ -310,7 +309,7 @@ fn run_shanraq(
     folder: &Path,
     workload: &'static Workload,
 ) -> Result<WorkloadResult> {
-    let mut bench = Command::new(binary);
+    let mut bench = binary::isolated(binary);
     bench
         .args(["bench", "--json", "--workload", workload.name, "--directory"])
         .arg(folder);

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt;
 use std::path::Path;
-use std::process::Command;
 use tooling::binary;
 use tooling::process::{capture, format_command, workspace_root};
 
@@ -186,7 +185,7 @@ pub fn run(only: &[String], folder: &Path, seed: u64, json: bool) -> Result<()> 
 }
 
 fn measure(binary: &Path, workload: &str, folder: &Path, seed: u64) -> Result<Value> {
-    let mut bench = Command::new(binary);
+    let mut bench = binary::isolated(binary);
     bench
         .args(["bench", "--json", "--workload", workload, "--directory"])
         .arg(folder)

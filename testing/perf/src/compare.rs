@@ -12,7 +12,6 @@ use clap::builder::PossibleValuesParser;
 use serde_json::{Value, json};
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use tooling::binary;
 use tooling::earlier_release::{self, LAST_RELEASE};
 use tooling::process::{capture, format_command};
@@ -183,7 +182,7 @@ fn measure(scenario: &Scenario, current: &Path, server: &Path, parent: &Path) ->
 
 fn run_workload(scenario: &Scenario, current: &Path, server: &Path, folder: &Path) -> Result<Value> {
     // The engine runs inside the benchmark's own process.
-    let mut bench = Command::new(if scenario.name == "engine" {
+    let mut bench = binary::isolated(if scenario.name == "engine" {
         server
     } else {
         current

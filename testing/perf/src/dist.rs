@@ -94,7 +94,7 @@ fn train(instrumented: &Path, options: &Options) -> Result<()> {
     for arguments in TRAINING {
         // With this variable, a benchmark stops its server cleanly, so that the server writes its profile too.
         process::run(
-            Command::new(instrumented)
+            binary::isolated(instrumented)
                 .env("LLVM_PROFILE_FILE", format!("{RAW_PROFILES}/default_%m.profraw"))
                 .args(["bench", "--json", "--directory", DATA_DIRECTORY])
                 .args(arguments.split(' ')),

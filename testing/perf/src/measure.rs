@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 use tooling::binary;
 use tooling::cluster::Cluster;
@@ -139,7 +139,7 @@ fn measure_catch_up(cluster: &Cluster) -> Result<Duration> {
         "--address",
         &address,
     ];
-    run(Command::new(&cluster.program).args(bench_args))?;
+    run(binary::isolated(&cluster.program).args(bench_args))?;
     let started = Instant::now();
     for process in &processes {
         cluster.run(&format!("start {process}"))?;

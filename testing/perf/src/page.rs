@@ -109,7 +109,7 @@ impl Runner<'_> {
     }
 
     fn describe(&self, machine: &Machine) -> Result<Value> {
-        let version = capture(Command::new(&self.binary).arg("--version"))?;
+        let version = capture(binary::isolated(&self.binary).arg("--version"))?;
         let file_names = |paths: &[PathBuf], default: &str| -> Result<String> {
             let mut names = Vec::new();
             for path in paths {
@@ -152,7 +152,7 @@ impl Runner<'_> {
     }
 
     fn bench(&self, arguments: &str) -> Command {
-        let mut command = Command::new(&self.binary);
+        let mut command = binary::isolated(&self.binary);
         command.args(["bench", "--json", "--directory"]).arg(self.folder);
         command.args(arguments.split(' '));
         if arguments.contains("real-payments") {

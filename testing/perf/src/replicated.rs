@@ -9,7 +9,6 @@ use crate::postgres::{self, tuned_settings};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use tooling::kernel::KernelTuning;
 use tooling::machine::Machine;
 use tooling::postgres::Servers;
@@ -111,7 +110,7 @@ fn measure(
     let servers = postgres::start(folder, settings, STANDBYS.len())?;
     let config = configure_journal(binary, folder, &servers)?;
     servers.recycle_wal(RECYCLED_SEGMENTS);
-    let mut bench = Command::new(binary);
+    let mut bench = tooling::binary::isolated(binary);
     bench.args(["bench", "--json", "--workload", workload, "--directory"]);
     bench.arg(folder).arg("--config").arg(&config);
     bench.arg(format!("--seed={}", options.peer_load().seed));
@@ -136,7 +135,7 @@ fn measure_peer(options: &Options, folder: &Path, settings: &[(String, String)])
 fn configure_journal(binary: &Path, folder: &Path, servers: &Servers) -> Result<PathBuf> {
     let port = servers.primary.port;
     peer::sql(servers, "create database shanraq")?;
-    let mut migrate = Command::new(binary);
+    let mut migrate = tooling::binary::isolated(binary);
     migrate.args(["journal", "migrate", "--url"]);
     migrate.arg(format!("postgresql://postgres@127.0.0.1:{port}/shanraq"));
     capture(&mut migrate)?;

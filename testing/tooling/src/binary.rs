@@ -3,9 +3,10 @@
 use crate::process::{cargo, format_command};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 
 /// The environment variable that makes the Rust tests run another `shanraq` than the one that Cargo built for them.
 pub const OVERRIDE_VARIABLE: &str = "XTASK_TESTED_BINARY";
@@ -28,6 +29,21 @@ pub fn supply(path: PathBuf) {
 /// The binary of `--binary`, if that was given.
 pub fn supplied() -> Option<&'static Path> {
     SUPPLIED.get().map(PathBuf::as_path)
+}
+
+/// Returns a command for a `shanraq`, or for a shell that runs one, which sees neither the user's home directory nor
+/// the address and the key file of their shell. The commands of one process share a home, which exists once they save a key.
+pub fn isolated(program: impl AsRef<OsStr>) -> Command {
+    static HOME: LazyLock<PathBuf> = LazyLock::new(|| {
+        let unused = tempfile::tempdir().expect("a temporary directory can be created");
+        unused.path().to_owned()
+    });
+    let mut command = Command::new(program);
+    command.env("HOME", &*HOME);
+    for name in ["XDG_CONFIG_HOME", "SHANRAQ_ADDRESS", "SHANRAQ_KEY_FILE"] {
+        command.env_remove(name);
+    }
+    command
 }
 
 /// Builds a command that runs this program again, with the same `--binary`.

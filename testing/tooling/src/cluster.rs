@@ -32,7 +32,7 @@ impl Cluster {
 
     /// `shanraq cluster` with these space-separated arguments.
     pub fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(&self.program);
+        let mut command = crate::binary::isolated(&self.program);
         command.arg("cluster").args(line.split_whitespace());
         command.arg("--dir").arg(&self.directory);
         command

@@ -95,7 +95,7 @@ impl Node {
             .create(true)
             .append(true)
             .open(self.folder.join("node.log"))?;
-        let mut command = Command::new(&self.binary);
+        let mut command = crate::binary::isolated(&self.binary);
         command.args([self.subcommand, "--json", "--listen", &self.address, "--dir"]);
         command.arg(&self.data_directory);
         if let Some(file) = &self.configuration {
@@ -178,7 +178,7 @@ impl Node {
 
     fn verify_at(&self, directory: &Path) -> Result<String> {
         let output = capture(
-            Command::new(&self.binary)
+            crate::binary::isolated(&self.binary)
                 .args(["verify", "--json", "--dir"])
                 .arg(directory),
         )?;

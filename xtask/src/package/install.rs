@@ -44,10 +44,13 @@ pub fn install_and_test() -> Result<PathBuf> {
 /// Runs the README's commands with this binary, outside the checkout.
 pub fn run_quick_start(shanraq: &Path) -> Result<()> {
     let place = tempfile::tempdir()?;
-    run(Command::new(shanraq)
+    run(tooling::binary::isolated(shanraq)
         .args(["up", "--once"])
         .current_dir(place.path()))?;
     let node = Node::start_demo(shanraq)?;
-    guide::run_readme(Command::new("bash").current_dir(place.path()), &node.address)?;
+    guide::run_readme(
+        tooling::binary::isolated("bash").current_dir(place.path()),
+        &node.address,
+    )?;
     node.stop()
 }

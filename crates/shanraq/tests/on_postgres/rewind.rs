@@ -3,7 +3,6 @@
 
 use harness::postgres::{Options, Server, Servers, StopMode, binary_path};
 use std::path::Path;
-use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
@@ -33,7 +32,7 @@ fn slow_checkpoint(server: &Server) {
 /// Runs `shanraq rewind` to completion with a shell line in place of `pg_rewind`. In that line, `"$0" "$@"`
 /// runs the real one.
 fn rewind(binary: &Path, old_primary: &Server, new_primary: &Server, line: &str) {
-    let mut rewind = Command::new(binary);
+    let mut rewind = harness::binary::isolated(binary);
     rewind.args(["rewind", "--pg-rewind", "/bin/sh", "--", "-c", line]);
     rewind
         .arg(binary_path("pg_rewind"))

@@ -138,7 +138,7 @@ impl Cluster {
 
     /// Returns a command for the binary that trusts this cluster's CA.
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(harness::binary::path());
+        let mut command = harness::binary::shanraq();
         command
             .args(args)
             .env("SHANRAQ_AUTHORITIES", self.operator_cert_path("authorities.pem"));

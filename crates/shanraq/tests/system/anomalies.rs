@@ -144,7 +144,7 @@ fn anomalies_are_detected_and_a_full_disk_is_forecast() {
     let _prometheus = start_prometheus(dir.path(), port);
     let address = format!("127.0.0.1:{port}");
     let capacity = wait_with_backoff("the capacity", || {
-        let mut command = Command::new(harness::binary::path());
+        let mut command = harness::binary::shanraq();
         let output = command
             .args(["capacity", "--json", "--monitor", &address])
             .output()
@@ -170,7 +170,7 @@ fn anomalies_are_detected_and_a_full_disk_is_forecast() {
         port + 2
     );
     std::fs::write(&config, text).unwrap();
-    let mut probe = Command::new(harness::binary::path());
+    let mut probe = harness::binary::shanraq();
     let _probe = KillOnDrop::start(probe.args(["probe", "--config"]).arg(&config));
     let metrics = wait_with_backoff("the baselines", || {
         let response = ureq::get(format!("http://127.0.0.1:{}/metrics", port + 2)).call();

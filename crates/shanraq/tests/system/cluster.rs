@@ -145,7 +145,9 @@ impl Cluster {
         if let Some(words) = line.strip_prefix("shanraq ") {
             line = format!("{} {words}", harness::binary::path());
         }
-        let output = Command::new("sh").args(["-c", &line]).output_with_timeout();
+        let output = harness::binary::isolated("sh")
+            .args(["-c", &line])
+            .output_with_timeout();
         // Exit code 2 means that the command ran and found a problem, which is expected in a runbook.
         let code = output.status.code();
         let is_expected_exit = code == Some(0) || code == Some(2) && line.contains(" cluster ");
@@ -233,7 +235,7 @@ impl Cluster {
     /// Returns the status as seen over the network, using only the topology and secrets.
     fn remote_status(&self) -> Value {
         let topology = self.path().join("cluster.toml");
-        let mut status = Command::new(harness::binary::path());
+        let mut status = harness::binary::shanraq();
         let status = status.args(["cluster", "status", "--json", "--topology"]);
         let output = status.arg(topology).output_with_timeout();
         let remote: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
@@ -289,7 +291,7 @@ impl Cluster {
         }
         assert!(count > 60, "{count}");
         let address = prometheus.to_string();
-        let mut slo = Command::new(harness::binary::path());
+        let mut slo = harness::binary::shanraq();
         let months = slo
             .args(["slo", "--json", "--monitor", &address])
             .output_with_timeout();

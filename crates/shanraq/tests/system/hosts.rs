@@ -37,7 +37,7 @@ roles = ["balancer"]
 }
 
 fn run(directory: &Path, search_path: &str, args: &[&str]) -> Output {
-    let mut command = Command::new(harness::binary::path());
+    let mut command = harness::binary::shanraq();
     command.arg("cluster").args(args).current_dir(directory);
     command.env("PATH", search_path).output_with_timeout()
 }
@@ -202,7 +202,7 @@ impl IsolatedHost {
         let program = harness::binary::path();
         let dir = self.directory.path().display();
         let line = format!("cd {dir}; PATH={dir}/bin:$PATH; shanraq() {{ {program} \"$@\"; }}; {line}");
-        let mut nsenter = Command::new("nsenter");
+        let mut nsenter = harness::binary::isolated("nsenter");
         nsenter.args([
             "--net",
             "--mount",

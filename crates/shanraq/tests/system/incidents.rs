@@ -81,7 +81,7 @@ impl Monitors {
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(harness::binary::path());
+        let mut command = harness::binary::shanraq();
         command
             .args(["incident", "--json", "--by", "ada", "--topology"])
             .arg(self.path("cluster.toml"));
@@ -98,7 +98,7 @@ impl Monitors {
     /// Asks one monitor, with the certificate in a directory.
     fn run_as(&self, index: usize, identity: &str, arguments: &[&str]) -> Output {
         let url = format!("https://{}:7482", self.topology.hosts[index].address);
-        let mut command = Command::new(harness::binary::path());
+        let mut command = harness::binary::shanraq();
         command.args(["incident", "--json", "--monitor-url", &url]);
         for (option, file) in [
             ("--ca-file", "authorities.pem"),

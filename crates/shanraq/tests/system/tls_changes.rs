@@ -250,7 +250,7 @@ impl<'a> Administrator<'a> {
     }
 
     fn run(&self, address: &str, args: &[&str]) -> FinalOutput {
-        let mut command = Command::new(harness::binary::path());
+        let mut command = harness::binary::shanraq();
         command.args(args).env("SHANRAQ_ADDRESS", address);
         if address.starts_with("https:") {
             command.env(

@@ -226,7 +226,7 @@ impl<'a> ClusterBench<'a> {
 
     fn load_command(&self, workload: &str, transfers: u64) -> Result<Command> {
         eprintln!("{workload}: {transfers} transfers");
-        let mut command = Command::new(&self.options.load);
+        let mut command = tooling::binary::isolated(&self.options.load);
         command
             .args([
                 "bench",

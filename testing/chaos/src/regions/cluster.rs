@@ -94,7 +94,7 @@ impl RegionCluster {
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(&self.hosts.commands.program);
+        let mut command = tooling::binary::isolated(&self.hosts.commands.program);
         command
             .args(line.split_whitespace())
             .current_dir(self.local().directory());

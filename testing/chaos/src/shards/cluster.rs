@@ -7,7 +7,6 @@ use crate::test_cluster::{TestCluster, trade_monitoring_for_archive};
 use anyhow::{Context, Result, bail, ensure};
 use local_cluster::HostMode;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 use tooling::process::capture;
 use topology::{Role, ShardLayout, TlsMode, host_port};
@@ -127,7 +126,7 @@ impl Deployment for ShardedCluster {
             "move the writer" => {
                 let scheme = if self.ca_file().is_some() { "https://" } else { "" };
                 let address = format!("{scheme}{}", self.addresses()[0]);
-                let mut command = Command::new(&self.0.commands.program);
+                let mut command = tooling::binary::isolated(&self.0.commands.program);
                 command
                     .args(["shard", "--address", &address, "move", &shard.to_string()])
                     .envs(self.ca_file().map(|file| ("SHANRAQ_CA_FILE", file)));

@@ -16,7 +16,6 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 use tooling::node::Node;
 use tooling::process::capture;
@@ -174,7 +173,7 @@ async fn check_restore(
     let folder = tempfile::tempdir()?;
     let at = jiff::Timestamp::UNIX_EPOCH + time;
     eventually("the archive", async || {
-        let mut restore = Command::new(binary);
+        let mut restore = tooling::binary::isolated(binary);
         restore.args([
             "restore",
             "--test",

@@ -5,7 +5,6 @@ use super::load::{Chain, Load};
 use crate::polling::eventually;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use tempfile::TempDir;
 use tooling::node::Node;
 use tooling::process::capture;
@@ -73,7 +72,7 @@ impl Deployment for Processes {
                 &number.to_string(),
             ];
             eventually("the new shard", async || {
-                capture(Command::new(&self.binary).args(arguments))
+                capture(tooling::binary::isolated(&self.binary).args(arguments))
             })
             .await?;
         }

@@ -116,7 +116,7 @@ impl<'a> Cluster<'a> {
     pub fn render(&self, topology: &str) -> Result<PathBuf> {
         fs::create_dir_all(&self.folder)?;
         fs::write(self.folder.join("cluster.toml"), topology)?;
-        let mut render = Command::new(self.shanraq);
+        let mut render = tooling::binary::isolated(self.shanraq);
         render.args(["cluster", "render", "--packed", "--out", "rendered"]);
         run(render.current_dir(&self.folder))?;
         Ok(self.folder.join("rendered"))

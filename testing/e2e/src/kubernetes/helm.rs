@@ -342,7 +342,7 @@ impl Release<'_> {
         recreate_directory(&self.folder)?;
         let keys = self.folder.join("keys.json");
         super::machine::write_private(&keys, &self.kubectl("get secret shanraq-keys --output=json")?)?;
-        let mut unpack = Command::new(&self.binaries.shanraq);
+        let mut unpack = tooling::binary::isolated(&self.binaries.shanraq);
         unpack
             .args(["cluster", "helm", "unpack", "--out"])
             .arg(&self.folder);

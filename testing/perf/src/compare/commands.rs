@@ -71,7 +71,7 @@ pub fn restore(shanraq: &Path, load: &Path, folder: &Path) -> Result<f64> {
 }
 
 fn command(shanraq: &Path, folder: &Path, arguments: &str) -> Command {
-    let mut command = Command::new(shanraq);
+    let mut command = tooling::binary::isolated(shanraq);
     command.args(arguments.split(' ')).current_dir(folder);
     command
 }

@@ -7,7 +7,6 @@ use harness::wait::eventually;
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::process::Command;
 
 #[test]
 #[ignore = "slow: runs the binary"]
@@ -107,7 +106,7 @@ fn a_ledger_mounted_read_only_by_root_is_rescued() {
         "$0" node migrate --from data --to moved
         "$0" backup create --dir data --to archive"#;
     run_checked(
-        Command::new("unshare")
+        harness::binary::isolated("unshare")
             .args(["--mount", "sh", "-ec", script, harness::binary::path()])
             .current_dir(scene.files.path("")),
     );

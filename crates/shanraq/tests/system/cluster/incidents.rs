@@ -5,12 +5,11 @@ use crate::support::webhook::wait_for_page;
 use harness::deadlines::OutputWithTimeout as _;
 use harness::wait::wait_with_backoff;
 use serde_json::Value;
-use std::process::Command;
 
 impl Cluster {
     /// Runs `shanraq incident` or `shanraq autoscale`, and returns its JSON. Returns null if it fails.
     pub(super) fn ask_monitor(&self, arguments: &[&str]) -> Value {
-        let mut command = Command::new(harness::binary::path());
+        let mut command = harness::binary::shanraq();
         let output = command
             .args(arguments)
             .args(["--json", "--dir"])

@@ -70,7 +70,7 @@ fn serve_hook(directory: &Path) {
         .unwrap();
     std::thread::spawn(move || {
         for line in BufReader::new(pipe).lines().map_while(Result::ok) {
-            let mut command = std::process::Command::new(harness::binary::path());
+            let mut command = harness::binary::shanraq();
             let status = command
                 .arg("cluster")
                 .args(line.split(' '))

@@ -1,7 +1,7 @@
 # See docs/how-to/protect-card-numbers.md. None of these values is a secret.
 
 # The image of packaging/postgres.
-image: localhost/shanraq-postgres:0.5.0
+image: localhost/shanraq-postgres:0.6.0
 replicas: 2
 # Required, such as postgresql://cards@HOST:5432/cards?sslmode=verify-full&sslrootcert=/secret/authorities.pem
 databaseUrl: ""

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The commit of the last release.
-pub const LAST_RELEASE: &str = "1a6ae8b";
+pub const LAST_RELEASE: &str = "03a8c76f";
 
 /// The binary that a commit's packages ship. It is cached with the tools, by the commit's hash and the compiler.
 pub fn binary(revision: &str) -> Result<PathBuf> {

@@ -32,7 +32,7 @@ use tooling::process::{capture, run as run_command, workspace_root};
 
 const NAMESPACE: &str = "ledger";
 /// The image that the chart's default values name.
-const DEFAULT_IMAGE: &str = "localhost/shanraq-postgres:0.5.0";
+const DEFAULT_IMAGE: &str = "localhost/shanraq-postgres:0.6.0";
 /// The trial balance of the ledger in which the clients book.
 const TRIAL_BALANCE: &str = "/v1/ledgers/978/trial-balance";
 const SHORT_WATCH: &str = "--set=rollout.watchSeconds=3";

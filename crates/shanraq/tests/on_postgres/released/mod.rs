@@ -3,10 +3,11 @@
 
 mod cards;
 mod recording;
-mod release_1a6ae8b;
+mod release_03a8c76f;
 mod release_3974bf1;
 mod release_790cf8f;
 mod release_f6b528b;
+mod since_1a6ae8b;
 mod surface;
 
 use crate::on_postgres::projection::{KillOnDrop, projection_command, write_projection_config};
@@ -21,6 +22,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
+
+/// Starts a `[node]` table. Without it, a node that opens old data would wait for somebody to confirm its clock.
+const OLD_DATA: &str = "[node]\nclock_gap_max_days = 3650\n";
 
 /// The stored files of one release, by its commit.
 #[derive(Clone, Copy)]
@@ -79,6 +83,8 @@ impl Release {
         fixture.migrate("journal");
         fixture.migrate("projection");
         fixture.add_writer();
+        let config = std::fs::read_to_string(fixture.path("config.toml")).unwrap();
+        std::fs::write(fixture.path("config.toml"), config.replace("[node]\n", OLD_DATA)).unwrap();
         write_secret(&fixture.path("keys"), &std::fs::read_to_string(key_file).unwrap());
         fixture
     }

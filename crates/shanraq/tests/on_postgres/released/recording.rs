@@ -1,6 +1,6 @@
 //! A fresh copy of a released ledger, with the requests and responses that the release recorded for it.
 
-use super::{Release, assert_matches_recorded, items, mismatch, text, verify, write_secret};
+use super::{OLD_DATA, Release, assert_matches_recorded, items, mismatch, text, verify, write_secret};
 use harness::binary::{CommandOutput, shanraq};
 use harness::client::Client;
 use harness::endpoint::Endpoint;
@@ -10,6 +10,7 @@ use harness::wait::wait_for;
 use serde_json::{Value, json};
 use std::net::TcpListener;
 use std::path::PathBuf;
+use std::process::Command;
 use tempfile::TempDir;
 
 pub struct Recording {
@@ -59,24 +60,27 @@ impl Recording {
 
     /// Serves a data directory with a new archive and these further tables.
     pub fn serve(&self, directory: &str, tables: &str) -> Node {
-        std::fs::create_dir(self.path("new-archive")).unwrap();
+        std::fs::create_dir_all(self.path("new-archive")).unwrap();
         self.serve_with_archive(directory, "new-archive", tables)
     }
 
     pub fn serve_with_archive(&self, directory: &str, archive: &str, tables: &str) -> Node {
         let archive = self.path(archive);
-        std::fs::write(
-            self.path("node.toml"),
-            format!("[archive]\nurl = 'file://{}'\n{tables}", archive.display()),
-        )
-        .unwrap();
+        let tables = format!(
+            "[archive]
+url = 'file://{}'
+{tables}",
+            archive.display()
+        );
+        Node::start(&mut self.serve_command(directory, &tables))
+    }
+
+    pub fn serve_command(&self, directory: &str, tables: &str) -> Command {
+        std::fs::write(self.path("node.toml"), format!("{OLD_DATA}{tables}")).unwrap();
         let mut serve = serve_command(&self.path(directory));
-        Node::start(
-            serve
-                .arg("--config")
-                .arg(self.path("node.toml"))
-                .args(self.key_store_options()),
-        )
+        serve.arg("--config").arg(self.path("node.toml"));
+        serve.args(self.key_store_options());
+        serve
     }
 
     /// A client with the key of a recorded user.
@@ -142,7 +146,12 @@ impl Recording {
         }
     }
 
-    fn assert_response(&self, node: &Client, request: &Value) {
+    /// Repeats one request, unless what it asks about has expired since it was recorded.
+    pub fn assert_response(&self, node: &Client, request: &Value) {
+        let until = request["until"].as_i64();
+        if until.is_some_and(|until| jiff::Timestamp::now().as_second() > until) {
+            return;
+        }
         let user = self.user(node, text(&request["who"]));
         if let Some(arguments) = request.get("command") {
             let output =

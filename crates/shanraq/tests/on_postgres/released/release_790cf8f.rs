@@ -53,7 +53,9 @@ fn a_data_directory_opens_completely() {
     let folder = RELEASE.unpack("embedded.tar.gz");
     let data = folder.path().join("data");
     assert_matches_recorded(&verify(&data), &RELEASE.read_json("verify.json"), "verify");
-    let node = Node::start_in(&data);
+    let config = folder.path().join("node.toml");
+    std::fs::write(&config, super::OLD_DATA).unwrap();
+    let node = Node::start(harness::node::serve_command(&data).arg("--config").arg(config));
     assert_recorded_responses(&node);
     assert_accepts_writes(&node);
     drop(node);

@@ -3,7 +3,7 @@
 use super::recording::Recording;
 use super::{Release, items};
 use crate::support::offline::{system_request, with_shard};
-use harness::node::{Node, serve_command};
+use harness::node::Node;
 use harness::wait::{wait_for, wait_until};
 use serde_json::Value;
 
@@ -32,8 +32,7 @@ fn two_shards_open_completely_and_their_evidence_verifies() {
 fn an_added_shard_follows_the_rules_of_shard_0() {
     let ledger = sharded_ledger();
     let log = ledger.path("node.log");
-    let mut serve = serve_command(&ledger.path("data"));
-    let node = Node::start_with_log(serve.args(ledger.key_store_options()), &log);
+    let node = Node::start_with_log(&mut ledger.serve_command("data", ""), &log);
     let admin = ledger.user(&node, "admin");
     let version = || {
         let (_, status) = admin.try_request("GET", "/status", "shanraq-shard: 1\r\n", "")?;

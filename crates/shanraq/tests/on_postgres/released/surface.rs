@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[test]
 #[ignore = "slow: runs the binary"]
 fn every_command_and_flag_still_exists() {
-    let surfaces = ["3974bf1", "f6b528b", "1a6ae8b"].map(|commit| Release(commit).read_json("surface.json"));
+    let surfaces =
+        ["3974bf1", "f6b528b", "1a6ae8b", "03a8c76f"].map(|commit| Release(commit).read_json("surface.json"));
     let mut commands: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (command, flags) in surfaces
         .iter()

@@ -1,67 +1,93 @@
-//! Compatibility with release 1a6ae8b, which adds base backups, a second timeline, shards that were killed in the middle
-//! of transfers, and a projection with retention.
+//! Compatibility with release 1a6ae8b and later ones, whose data adds base backups, a second timeline, shards that were
+//! killed in the middle of transfers, and a projection with retention.
 
 use super::recording::{Recording, command_line};
-use super::{Release, items, mismatch, text, write_secret};
+use super::{OLD_DATA, Release, items, mismatch, text, write_secret};
 use crate::on_postgres::support::{DATABASE, Fixture};
 use harness::binary::shanraq;
 use harness::node::Node;
 use harness::wait::wait_until;
 use serde_json::{Value, json};
 
-const RELEASE: Release = Release("1a6ae8b");
-
-#[test]
-#[ignore = "slow: runs the binary"]
-fn a_data_directory_opens_completely_and_its_evidence_verifies() {
-    RELEASE.assert_main_ledger_opens(255);
+/// Makes each of these functions a test of each release.
+macro_rules! test_each_release {
+    ($($reason:literal => [$($test:ident,)*])*) => {
+        test_each_release!(@ release_1a6ae8b "1a6ae8b" $($($reason $test)*)*);
+        test_each_release!(@ release_03a8c76f "03a8c76f" $($($reason $test)*)*);
+    };
+    (@ $module:ident $commit:literal $($reason:literal $test:ident)*) => {
+        mod $module {
+            $(
+                #[test]
+                #[ignore = $reason]
+                fn $test() {
+                    super::$test(super::Release($commit));
+                }
+            )*
+        }
+    };
 }
 
-#[test]
-#[ignore = "slow: runs the binary"]
-fn two_shards_open_completely_and_their_evidence_verifies() {
-    let ledger = Recording::named(RELEASE, "shards");
-    assert_eq!(items(&ledger.expected["requests"]).len(), 51);
+test_each_release! {
+    "slow: runs the binary" => [
+        a_data_directory_opens_completely_and_its_evidence_verifies,
+        two_shards_open_completely_and_their_evidence_verifies,
+        a_restored_ledger_accepts_the_rest_of_its_replay_list,
+        the_journals_alone_give_the_same_responses,
+        the_archives_restore_with_their_recovery_keys,
+        a_restore_to_the_first_timeline_keeps_the_same_restrictions,
+        a_node_starts_from_the_base_backup_instead_of_replaying_its_journal,
+        killed_shards_finish_their_open_transfers,
+        a_payment_completes_a_monitoring_pattern_that_the_release_began,
+        a_webhook_resumes_at_its_stored_position_with_its_stored_secret,
+    ]
+    "needs PostgreSQL" => [
+        a_journal_in_postgresql_and_its_projection_open_completely,
+        both_projections_give_a_reader_the_same_rows,
+        stored_cards_open_with_their_keys_and_audit_log,
+    ]
+}
+
+fn a_data_directory_opens_completely_and_its_evidence_verifies(release: Release) {
+    release.assert_main_ledger_opens(if release.0 == "1a6ae8b" { 255 } else { 259 });
+}
+
+fn two_shards_open_completely_and_their_evidence_verifies(release: Release) {
+    let ledger = Recording::named(release, "shards");
+    let request_count = if release.0 == "1a6ae8b" { 51 } else { 54 };
+    assert_eq!(items(&ledger.expected["requests"]).len(), request_count);
     ledger.assert_opens(|node| ledger.assert_evidence_verifies(node));
 }
 
-#[test]
-#[ignore = "slow: runs the binary"]
-fn a_restored_ledger_accepts_the_rest_of_its_replay_list() {
-    let ledger = Recording::named(RELEASE, "timeline");
+fn a_restored_ledger_accepts_the_rest_of_its_replay_list(release: Release) {
+    let ledger = Recording::named(release, "timeline");
     assert_eq!(items(&ledger.expected["requests"]).len(), 35);
     ledger.assert_opens(|_| ());
 }
 
-fn archived_ledgers() -> [Recording; 3] {
+fn archived_ledgers(release: Release) -> [Recording; 3] {
     [
-        Recording::of(RELEASE),
-        Recording::named(RELEASE, "shards"),
-        Recording::named(RELEASE, "timeline"),
+        Recording::of(release),
+        Recording::named(release, "shards"),
+        Recording::named(release, "timeline"),
     ]
 }
 
-#[test]
-#[ignore = "slow: runs the binary"]
-fn the_journals_alone_give_the_same_responses() {
-    for ledger in archived_ledgers() {
+fn the_journals_alone_give_the_same_responses(release: Release) {
+    for ledger in archived_ledgers(release) {
         ledger.remove_derived_files();
         ledger.assert_responses(&ledger.serve("data", ""));
     }
 }
 
-#[test]
-#[ignore = "slow: runs the binary"]
-fn the_archives_restore_with_their_recovery_keys() {
-    for ledger in archived_ledgers() {
+fn the_archives_restore_with_their_recovery_keys(release: Release) {
+    for ledger in archived_ledgers(release) {
         ledger.assert_restores();
     }
 }
 
-#[test]
-#[ignore = "slow: runs the binary"]
-fn a_restore_to_the_first_timeline_keeps_the_same_restrictions() {
-    let ledger = Recording::named(RELEASE, "timeline");
+fn a_restore_to_the_first_timeline_keeps_the_same_restrictions(release: Release) {
+    let ledger = Recording::named(release, "timeline");
     let recorded = &ledger.expected["earlier_restore"];
     let summaries = ledger.run(&format!(
         "restore --json --from file://{} --key-file data/keys --to restored {} {}",
@@ -72,10 +98,8 @@ fn a_restore_to_the_first_timeline_keeps_the_same_restrictions() {
     assert_eq!(mismatch(&summaries.json()[0], &recorded["answer"], true), None);
 }
 
-#[test]
-#[ignore = "slow: runs the binary"]
-fn a_node_starts_from_the_base_backup_instead_of_replaying_its_journal() {
-    for ledger in [Recording::of(RELEASE), Recording::named(RELEASE, "shards")] {
+fn a_node_starts_from_the_base_backup_instead_of_replaying_its_journal(release: Release) {
+    for ledger in [Recording::of(release), Recording::named(release, "shards")] {
         ledger.remove_derived_files();
         let node = ledger.serve_with_archive("data", "archive", "");
         let metrics = ledger.user(&node, "admin").get_text("/metrics");
@@ -92,11 +116,9 @@ fn a_node_starts_from_the_base_backup_instead_of_replaying_its_journal() {
     }
 }
 
-#[test]
-#[ignore = "slow: runs the binary"]
-fn killed_shards_finish_their_open_transfers() {
+fn killed_shards_finish_their_open_transfers(release: Release) {
     for replays_journals in [false, true] {
-        let ledger = Recording::named(RELEASE, "open-shards");
+        let ledger = Recording::named(release, "open-shards");
         if replays_journals {
             ledger.remove_derived_files();
         }
@@ -123,9 +145,9 @@ fn serve_separate_shards(ledger: &Recording) -> [Node; 2] {
         }
     }
     let settings = [
-        "shard.number = 0".to_owned(),
+        format!("{OLD_DATA}[shard]\nnumber = 0"),
         format!(
-            "node.key_file = {:?}\nshard = {{ number = 1, first = [{:?}] }}",
+            "{OLD_DATA}key_file = {:?}\n[shard]\nnumber = 1\nfirst = [{:?}]",
             ledger.path("data/keys"),
             addresses[0]
         ),
@@ -141,10 +163,8 @@ fn serve_separate_shards(ledger: &Recording) -> [Node; 2] {
     })
 }
 
-#[test]
-#[ignore = "slow: runs the binary"]
-fn a_payment_completes_a_monitoring_pattern_that_the_release_began() {
-    let ledger = Recording::of(RELEASE);
+fn a_payment_completes_a_monitoring_pattern_that_the_release_began(release: Release) {
+    let ledger = Recording::of(release);
     let window = &ledger.expected["window"];
     if jiff::Timestamp::now().as_second() > window["until"].as_i64().unwrap() {
         eprintln!("the recorded payments have left the longest monitoring window");
@@ -163,25 +183,19 @@ fn a_payment_completes_a_monitoring_pattern_that_the_release_began() {
     }
 }
 
-#[test]
-#[ignore = "slow: runs the binary"]
-fn a_webhook_resumes_at_its_stored_position_with_its_stored_secret() {
-    Recording::of(RELEASE).assert_webhook_resumes();
+fn a_webhook_resumes_at_its_stored_position_with_its_stored_secret(release: Release) {
+    Recording::of(release).assert_webhook_resumes();
 }
 
-#[test]
-#[ignore = "needs PostgreSQL"]
-fn a_journal_in_postgresql_and_its_projection_open_completely() {
-    RELEASE.assert_opens_in_postgres();
+fn a_journal_in_postgresql_and_its_projection_open_completely(release: Release) {
+    release.assert_opens_in_postgres();
 }
 
-#[test]
-#[ignore = "needs PostgreSQL"]
-fn both_projections_give_a_reader_the_same_rows() {
-    for projection in items(&RELEASE.read_json("projection-expected.json.gz")["databases"]) {
+fn both_projections_give_a_reader_the_same_rows(release: Release) {
+    for projection in items(&release.read_json("projection-expected.json.gz")["databases"]) {
         let fixture = Fixture::empty(0);
-        RELEASE.load_dump(&fixture, "roles.sql", "postgres");
-        RELEASE.load_dump(
+        release.load_dump(&fixture, "roles.sql", "postgres");
+        release.load_dump(
             &fixture,
             projection["dump"].as_str().unwrap_or("postgres.sql.gz"),
             DATABASE,
@@ -206,8 +220,6 @@ fn both_projections_give_a_reader_the_same_rows() {
     }
 }
 
-#[test]
-#[ignore = "needs PostgreSQL"]
-fn stored_cards_open_with_their_keys_and_audit_log() {
-    super::cards::assert_open(RELEASE);
+fn stored_cards_open_with_their_keys_and_audit_log(release: Release) {
+    super::cards::assert_open(release);
 }

@@ -17,7 +17,7 @@ pub struct CrashOptions {
     /// Seed for the load and the timing of the kills. Default: random, and printed.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Test the `dist` build instead of the debug build.
+    /// Test the release build instead of the debug build.
     #[arg(long)]
     pub release: bool,
 }
@@ -53,7 +53,7 @@ pub struct ScaleOptions {
     /// Seed for the load and the queries. Default: random, and printed.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Test the `dist` build instead of the debug build.
+    /// Test the release build instead of the debug build.
     #[arg(long)]
     pub release: bool,
 }
@@ -79,7 +79,7 @@ pub struct CampaignOptions {
     /// with `--hold-minutes`.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=60_000))]
     pub think_ms: Option<u64>,
-    /// Test the `dist` build instead of the debug build.
+    /// Test the release build instead of the debug build.
     #[arg(long)]
     pub release: bool,
     /// Number of clusters that take turns: while one is being checked, the next one gets a fault.
@@ -108,7 +108,7 @@ pub struct AlertsOptions {
     /// Seed for the load and the fault targets. Default: random, and printed.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Test the `dist` build instead of the debug build.
+    /// Test the release build instead of the debug build.
     #[arg(long)]
     pub release: bool,
     /// Reuse the cluster from an earlier run if it is healthy, and leave it running.
@@ -268,7 +268,7 @@ pub fn failover() -> Result<()> {
 /// Options of the campaigns for regions and shards.
 #[derive(clap::Args)]
 pub struct LayoutOptions {
-    /// Test the `dist` build instead of the debug build.
+    /// Test the release build instead of the debug build.
     #[arg(long)]
     pub release: bool,
     /// Further options, such as `--faults`; `-- --help` lists them.
@@ -299,7 +299,7 @@ pub fn shards(options: &LayoutOptions) -> Result<()> {
 /// Overloads a cluster. The clients are built like the nodes, or they could not outpace them.
 pub fn overload(options: &LayoutOptions) -> Result<()> {
     let mut command = Command::new(match options.release || binary::supplied().is_some() {
-        true => binary::build_dist("checks")?,
+        true => binary::build_release("checks")?,
         false => binary::build_debug("checks")?,
     });
     run(command

@@ -105,7 +105,7 @@ pub fn run(options: &Options) -> Result<()> {
                 commit: commit.clone(),
                 duration_s: Some(outcome.duration.as_secs()),
                 binary_sha256: candidate.map(|it| it.sha256.clone()),
-                is_dist_build: candidate.is_some() && binary::supplied().is_none(),
+                is_own_build: candidate.is_some() && binary::supplied().is_none(),
             };
             status.record(suite, run, outcome.verdict == Verdict::Passed)?;
             println!("recorded the result; commit {}", status::FILE);

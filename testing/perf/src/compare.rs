@@ -47,6 +47,7 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "single", arguments: "--workload single --transfers 10000", figures: &[THROUGHPUT, SERVER_CPU], is_default: true },
     Scenario { name: "unary", arguments: "--workload unary --transfers 50000", figures: &[THROUGHPUT, SERVER_CPU], is_default: true },
     Scenario { name: "rest", arguments: "--workload rest --transfers 50000", figures: &[THROUGHPUT, SERVER_CPU], is_default: true },
+    Scenario { name: "real-payments", arguments: "--workload real-payments --accounts 100000 --transfers 300000", figures: &[THROUGHPUT, SERVER_CPU], is_default: false },
     Scenario { name: IMPORT, arguments: "", figures: &[THROUGHPUT], is_default: false },
     Scenario { name: RESTORE, arguments: "", figures: &[THROUGHPUT], is_default: false },
     Scenario { name: "batch-random", arguments: "--workload batch-random", figures: &[THROUGHPUT], is_default: false },

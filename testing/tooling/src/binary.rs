@@ -56,9 +56,9 @@ pub fn xtask() -> Command {
     command
 }
 
-/// The `shanraq` for benchmarks, long suites and packages: the supplied one, or else the `dist` build that ships.
+/// The `shanraq` for benchmarks and long suites: the supplied one, or else the one that `cargo run --release` runs.
 pub fn candidate() -> Result<PathBuf> {
-    supplied().map_or_else(|| build_dist("shanraq"), |path| Ok(path.to_owned()))
+    supplied().map_or_else(|| build_release("shanraq"), |path| Ok(path.to_owned()))
 }
 
 /// The `shanraq` for checks in which speed does not matter: the supplied one, or else a debug build.
@@ -76,7 +76,12 @@ pub fn build_example(name: &str) -> Result<PathBuf> {
     build_with(name, with_clippy(&mut build_command("--example", name)))
 }
 
-/// Builds one program fully optimized, and returns its path.
+/// Builds one program in the release profile, and returns its path.
+pub fn build_release(name: &str) -> Result<PathBuf> {
+    build_with(name, build_command("--bin", name).arg("--release"))
+}
+
+/// Builds one program for a package, and returns its path.
 pub fn build_dist(name: &str) -> Result<PathBuf> {
     build_with(name, build_command("--bin", name).arg("--profile=dist"))
 }

@@ -34,9 +34,9 @@ pub struct Run {
     pub duration_s: Option<u64>,
     /// The binary that was tested, if the suite runs one.
     pub binary_sha256: Option<String>,
-    /// Whether that was the `dist` build of the commit. Otherwise the result says nothing about any other binary.
+    /// Whether the run built that binary from the commit. Otherwise the result says nothing about any other binary.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_dist_build: bool,
+    pub is_own_build: bool,
 }
 
 impl StatusFile {
@@ -93,7 +93,7 @@ impl StatusFile {
             Ok(None) if self.supplied_binary.is_some() => {
                 (run.binary_sha256 != self.supplied_binary).then(|| "--binary is another one".to_owned())
             }
-            Ok(None) => (!run.is_dist_build).then(|| "it counts only with that --binary".to_owned()),
+            Ok(None) => (!run.is_own_build).then(|| "it counts only with that --binary".to_owned()),
         }
     }
 
@@ -165,7 +165,7 @@ mod tests {
             commit: status.head().unwrap(),
             duration_s: Some(75),
             binary_sha256: Some("aa".to_owned()),
-            is_dist_build: status.supplied_binary.is_none(),
+            is_own_build: status.supplied_binary.is_none(),
         };
         status.record(suite, run, has_passed).unwrap();
     }

@@ -4,13 +4,13 @@
 use super::{Commit, packages_directory};
 use anyhow::{Result, ensure};
 use e2e::guide;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use tooling::node::Node;
 use tooling::process::{capture, cargo, run, target_folder, workspace_root};
 
-/// Installs the binary into its own directory, runs the quick start with it, and returns its path.
-pub fn install_and_test() -> Result<PathBuf> {
+/// Installs the binary into its own directory, and runs the quick start with it.
+pub fn install_and_test() -> Result<()> {
     let prefix = packages_directory().join("install");
     let commit = format!("commit {:.10}", Commit::head()?.hash);
     let repository_url = format!("file://{}", workspace_root().display());
@@ -21,7 +21,6 @@ pub fn install_and_test() -> Result<PathBuf> {
         "--locked",
         "--quiet",
         "--force",
-        "--profile=dist",
         "--git",
         &repository_url,
         "shanraq",
@@ -38,7 +37,7 @@ pub fn install_and_test() -> Result<PathBuf> {
     );
     run_quick_start(&shanraq)?;
     println!("{}", shanraq.display());
-    Ok(shanraq)
+    Ok(())
 }
 
 /// Runs the README's commands with this binary, outside the checkout.

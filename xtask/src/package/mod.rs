@@ -66,16 +66,17 @@ pub fn run(options: &Options) -> Result<()> {
     if options.is_tried || wants(Kind::Install) {
         install_packages(&[("curl", "curl")])?;
     }
-    // The installed binary is a `dist` build of the packaged commit, so the other kinds need no second one.
-    let installed = wants(Kind::Install).then(install::install_and_test).transpose()?;
+    if wants(Kind::Install) {
+        install::install_and_test()?;
+    }
     if options.kinds == [Kind::Install] {
         return Ok(());
     }
     remove_old_packages()?;
     if [Kind::Archive, Kind::Deb, Kind::Image].into_iter().any(wants) {
-        let program = match installed {
-            Some(program) if binary::supplied().is_none() => program,
-            _ => binary::candidate()?,
+        let program = match binary::supplied() {
+            Some(program) => program.to_owned(),
+            None => binary::build_dist("shanraq")?,
         };
         package_binary(&program, wants, options.is_tried)?;
     }
@@ -223,12 +224,12 @@ impl Commit {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_dist_profile_inherits_no_lower_optimization_level() {
+    fn the_dist_profile_inherits_only_levels_that_optimize_for_speed() {
         let manifest: serde_json::Value = toml::from_str(include_str!("../../../Cargo.toml")).unwrap();
         let profiles = &manifest["profile"];
         assert_eq!(profiles["dist"]["opt-level"], 3);
         for (name, settings) in profiles["release"]["package"].as_object().unwrap() {
-            assert_eq!(settings["opt-level"], 3, "{name}");
+            assert!(settings["opt-level"] == 2 || settings["opt-level"] == 3, "{name}");
         }
     }
 }

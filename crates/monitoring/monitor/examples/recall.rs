@@ -1,4 +1,4 @@
-//! Measures recall and precision on generated series with injected faults: `cargo run --profile dist --package
+//! Measures recall and precision on generated series with injected faults: `cargo run --release --package
 //! monitor --example recall`. An optional argument sets the number of series per kind of fault.
 
 #[path = "../tests/generated/mod.rs"]

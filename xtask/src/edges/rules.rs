@@ -61,6 +61,11 @@ pub(super) const BANS: &[Ban] = &[
         forbidden: &["payments"],
     },
     Ban {
+        reason: "it is slow to build, so an edit in the gateway must not rebuild it",
+        packages: &["backup", "bench"],
+        forbidden: &["gateway"],
+    },
+    Ban {
         reason: "it serves no HTTP",
         packages: &["archive", "compliance-jobs", "connect", "election", "etcd", "gateway", "live-settings",
             "postgres-failover", "privacy", "traces", "wire"],

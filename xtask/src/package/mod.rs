@@ -229,7 +229,8 @@ mod tests {
         let profiles = &manifest["profile"];
         assert_eq!(profiles["dist"]["opt-level"], 3);
         for (name, settings) in profiles["release"]["package"].as_object().unwrap() {
-            assert!(settings["opt-level"] == 2 || settings["opt-level"] == 3, "{name}");
+            let own_level = profiles["dist"]["package"][name]["opt-level"].as_u64();
+            assert!(own_level.or(settings["opt-level"].as_u64()) >= Some(2), "{name}");
         }
     }
 }

@@ -104,7 +104,7 @@ pub fn account_reference(kind: AccountKind, account: &AccountRef) -> u128 {
 
 /// The ids of recent accounts, because most rows of a file share their debtor and clearing account. The default caches nothing.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct IdCache(Option<Arc<Mutex<IdsByInput>>>);
+pub struct IdCache(Option<Arc<Mutex<IdsByInput>>>);
 
 type IdsByInput = HashMap<Vec<u8>, u128>;
 

@@ -1,6 +1,7 @@
 //! What every long-running Shanraq process needs: logging, TLS certificates, signals and background tasks.
 
 pub mod causes;
+pub mod listening;
 pub mod log;
 pub mod log_config;
 mod log_ecs;

@@ -106,6 +106,9 @@ pub struct BenchArgs {
     /// Separates this run's ids from those of earlier runs on the same ledger.
     #[arg(skip)]
     id_offset: u64,
+    /// For the report: when the server responds to a write.
+    #[arg(skip)]
+    pub durability: String,
     /// Random seed. The same seed generates the same traffic. With `--address`, the ids are new in each run, except in
     /// `payments`.
     #[arg(long, default_value_t = 1)]

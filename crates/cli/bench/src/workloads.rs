@@ -12,7 +12,6 @@ use clap::ValueEnum;
 use connect::grpc::Channel;
 use indicatif::{ProgressBar, ProgressStyle};
 use proto::ledger_client::LedgerClient;
-use server::config::{Config, DurabilityConfig};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use wire::v1 as proto;
@@ -78,7 +77,7 @@ pub struct Bench<'a> {
 impl<'a> Bench<'a> {
     /// Starts the server and creates its accounts.
     pub async fn start(args: &'a BenchArgs) -> Result<Self> {
-        let durability = describe_durability(args)?;
+        let durability = args.durability.clone();
         let server = BenchServer::start(args)?;
         let mut client = stream::connect(server.endpoint()).await?;
         match args.accounts {
@@ -191,28 +190,6 @@ pub async fn wait_until_indexed(client: &mut LedgerClient<Channel>) -> Result<()
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-}
-
-/// Describes the durability guarantee behind each response.
-fn describe_durability(args: &BenchArgs) -> Result<String> {
-    if args.address.is_some() {
-        return Ok("depends on the configuration of the server at --address".to_owned());
-    }
-    let config = args.config.as_deref().map(Config::read).transpose()?;
-    Ok(match config.and_then(|config| config.journal.postgres) {
-        None => "written and fdatasync'ed to the local journal before the response".to_owned(),
-        Some(postgres) => match postgres.durability {
-            DurabilityConfig::Local => "committed on one PostgreSQL server before the response".to_owned(),
-            DurabilityConfig::Provider => {
-                "committed on the provider's replicated storage before the response".to_owned()
-            }
-            DurabilityConfig::Standbys => format!(
-                "committed in PostgreSQL and flushed by {} of {} standbys before the response",
-                postgres.flushed,
-                postgres.standbys.len()
-            ),
-        },
-    })
 }
 
 /// Returns the workload's name as written on the command line.

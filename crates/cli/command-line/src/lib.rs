@@ -198,7 +198,7 @@ pub fn run(commit: &str) -> ExitCode {
         Command::Parquet(args) => commands::parquet::run(&args),
         Command::Projection(args) => commands::projection::run(&args),
         Command::Profile(args) => commands::profile::run(&args).map(|()| true),
-        Command::Bench(args) => bench::run(&args),
+        Command::Bench(args) => commands::bench::run(args),
         Command::Config(args) => commands::config::run(&args).map(|()| true),
         Command::Completion(args) => {
             commands::completion::run(&args, &command_line());

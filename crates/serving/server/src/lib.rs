@@ -32,4 +32,4 @@ mod runtime_settings;
 mod shard_copy;
 mod startup;
 
-pub use startup::{Listening, Server, bind_for_setting, build_runtime, run};
+pub use startup::{Server, bind_for_setting, build_runtime, run};

@@ -17,7 +17,6 @@ use node::{ClusterView, DataLayout, Node};
 use runtime::log::LogLevelHandle;
 use runtime::signals::stop_signal;
 use runtime::tasks::TaskRunner;
-use serde::{Deserialize, Serialize};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -28,17 +27,6 @@ use tokio::runtime::Runtime;
 const READER_DRAIN: std::time::Duration = std::time::Duration::from_secs(4);
 /// How long a stopped node waits for blocking work that no request needs, such as a read from a hanging archive.
 const BLOCKING_WORK_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
-
-/// The output of `serve --json`, printed once the node is serving.
-#[derive(Debug, Deserialize, Serialize)]
-pub struct Listening {
-    /// `host:port`.
-    pub address: String,
-    /// The server's process id.
-    pub process_id: u32,
-    /// The height of the last block.
-    pub height: u64,
-}
 
 /// A node that has replayed its journal and is ready to serve.
 pub struct Server {

@@ -12,6 +12,7 @@ mod backup_base;
 mod backup_bundle;
 mod backup_lost_writes;
 mod backup_verify;
+pub mod bench;
 pub mod capacity;
 pub mod case;
 pub mod cluster;

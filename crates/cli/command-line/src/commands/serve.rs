@@ -3,8 +3,9 @@
 use anyhow::Result;
 use clap::Args;
 use node::Node;
+use runtime::listening::Listening;
+use server::address;
 use server::config::Config;
-use server::{Listening, address};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;

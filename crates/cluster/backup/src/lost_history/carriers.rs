@@ -363,7 +363,7 @@ impl<'a> Comparison<'a> {
 
     fn screening(&self, out: &mut Outcome) {
         let all @ [current, before, after] = self.controls().map(|it| &it.compliance().screening().settings);
-        let default = (screening::DEFAULT_THRESHOLD * 100.0).round() as u8;
+        let default = controls_state::compliance::DEFAULT_THRESHOLD_PERCENT;
         let [in_force, earlier, later] = all.map(|it| it.threshold_percent.unwrap_or(default));
         let mut settings = current.clone();
         if later < earlier.min(in_force) {

@@ -2,10 +2,12 @@
 
 use super::{Screener, countries};
 use crate::{ComplianceError, Service, compute, names};
-use controls_state::compliance::{Screening, StoredList};
+use controls_state::compliance::{DEFAULT_THRESHOLD_PERCENT, Screening, StoredList};
 use screening::{Index, List, Lookup, Searcher};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+const _: () = assert!(DEFAULT_THRESHOLD_PERCENT as f32 / 100.0 == screening::DEFAULT_THRESHOLD);
 
 /// Half of this holds three to six million clean texts.
 const CACHE_BYTES: usize = 256 << 20;

@@ -110,6 +110,9 @@ pub struct Screening {
     pub dismissed_hits: Option<u32>,
 }
 
+/// The matcher's default, for those who compare settings without it.
+pub const DEFAULT_THRESHOLD_PERCENT: u8 = 80;
+
 /// How names are screened.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

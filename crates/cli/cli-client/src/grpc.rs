@@ -32,7 +32,7 @@ pub struct RemoteArgs {
         long,
         global = true,
         env = "SHANRAQ_ADDRESS",
-        default_value = "127.0.0.1:7400"
+        default_value = key_file::DEFAULT_ADDRESS
     )]
     pub address: String,
     /// Print JSON.

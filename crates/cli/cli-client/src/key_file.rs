@@ -11,6 +11,9 @@ use std::path::{Path, PathBuf};
 /// The environment variable that overrides the default path.
 const KEY_FILE_VARIABLE: &str = "SHANRAQ_KEY_FILE";
 
+/// The address of a node that nobody has configured.
+pub const DEFAULT_ADDRESS: &str = "127.0.0.1:7400";
+
 /// Returns the key's path: `SHANRAQ_KEY_FILE`, or `~/.config/shanraq/key`.
 pub fn path() -> Result<PathBuf> {
     if let Some(file) = std::env::var_os(KEY_FILE_VARIABLE) {
@@ -24,9 +27,9 @@ pub fn path() -> Result<PathBuf> {
     Ok(config_directory.join("shanraq/key"))
 }
 
-/// Stores a key for later commands and returns its path. An existing key is backed up first, because it may
-/// be the only copy. Only a session stored by `login` is overwritten.
-pub fn save(key: &str) -> Result<PathBuf> {
+/// Stores a key for later commands to the node at `url`, and returns its path. An existing key is backed up first, because
+/// it may be the only copy. Only a session stored by `login` is overwritten.
+pub fn save(key: &str, url: &str) -> Result<PathBuf> {
     let path = path()?;
     if path.exists() && !holds_session()? {
         let unused_path = (1..)
@@ -46,8 +49,49 @@ pub fn save(key: &str) -> Result<PathBuf> {
             backup.display()
         );
     }
+    // In this order, an interruption never leaves one ledger's key with another ledger's address.
+    if !is_saved_for(url)? {
+        for stale in [&path, &device_token_path()?]
+            .into_iter()
+            .filter(|it| it.exists())
+        {
+            fs::remove_file(stale).with_context(|| format!("cannot remove {}", stale.display()))?;
+        }
+        write_private(&addresses_path()?, &comparable_address(url))?;
+    }
     write_private(&path, key)?;
     Ok(path)
+}
+
+/// The file that lists the addresses which may receive the stored key, one on each line.
+fn addresses_path() -> Result<PathBuf> {
+    Ok(with_suffix(&path()?, "addresses"))
+}
+
+/// Whether the node at `url` may receive the stored key. A key that [`KEY_FILE_VARIABLE`] names may go anywhere.
+pub fn is_saved_for(url: &str) -> Result<bool> {
+    if std::env::var_os(KEY_FILE_VARIABLE).is_some() {
+        return Ok(true);
+    }
+    let file = addresses_path()?;
+    let listed = match file.exists() {
+        true => toml_file::read_text(&file)?,
+        false => DEFAULT_ADDRESS.to_owned(),
+    };
+    let wanted = comparable_address(url);
+    Ok(listed
+        .split_whitespace()
+        .any(|it| comparable_address(it) == wanted))
+}
+
+/// An address without its scheme, in one spelling.
+fn comparable_address(url: &str) -> String {
+    let address = crate::grpc::parse_address(url).map_or_else(|_| url.to_owned(), |it| it.to_string());
+    let address = address.to_ascii_lowercase();
+    match address.strip_prefix("localhost:") {
+        Some(port) => format!("127.0.0.1:{port}"),
+        None => address,
+    }
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
@@ -97,8 +141,8 @@ pub fn write_private(path: &Path, text: &str) -> Result<()> {
         .with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// Returns the credential for a server: the stored key, if any. The key is never sent in plaintext beyond
-/// loopback.
+/// Returns the credential for a server: the stored key, if it was saved for that server. The key is never sent in
+/// plaintext beyond loopback.
 pub fn token_for(url: &str, tls: &Tls) -> Result<Token> {
     let path = path()?;
     let Ok(metadata) = fs::metadata(&path) else {
@@ -109,6 +153,13 @@ pub fn token_for(url: &str, tls: &Tls) -> Result<Token> {
         );
         return Ok(Token::None);
     };
+    if !is_saved_for(url)? {
+        eprintln!(
+            "not sending the saved key to {url}; if that is the same ledger, add the address to {}",
+            addresses_path()?.display()
+        );
+        return Ok(Token::None);
+    }
     if metadata.permissions().mode() & 0o077 != 0 {
         bail!(
             "{}: is readable by others; run `chmod 600` on it and get a new key",

@@ -2,9 +2,9 @@
 
 use crate::connection::ConnectionHandle;
 use crate::protocol_timeout::ProtocolTimeout;
-use crate::proxy_protocol::{ClientAddress, ProxiedStream};
+use crate::proxy_protocol::ProxiedStream;
 use crate::write_timeout::WriteTimeout;
-use crate::{headers, tls_accept};
+use crate::{ClientAddress, headers, tls_accept};
 use axum::Router;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
@@ -132,7 +132,7 @@ impl Acceptor {
                 .await
                 .map_err(Error::other)?;
             let (stream, peer) = accept(&listener).await?;
-            let client = ClientAddress::new(peer);
+            let client = ClientAddress::connected_to(peer, stream.local_addr().ok());
             let connection = AcceptedConnection {
                 stream: ProxiedStream::new(stream, client.clone(), &self.load_balancers),
                 router: self.router.clone(),

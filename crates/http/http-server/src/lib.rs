@@ -2,13 +2,15 @@
 //! security headers and graceful shutdown. It knows no route.
 
 mod acceptor;
+mod client_address;
 mod connection;
 mod headers;
+mod peer_user;
 mod protocol_timeout;
 mod proxy_protocol;
 mod tls_accept;
 mod write_timeout;
 
 pub use acceptor::{Acceptor, HEAD_TIMEOUT, TLS_REQUIRED_PROBLEM, WRITE_TIMEOUT, serve_router};
+pub use client_address::ClientAddress;
 pub use connection::ConnectionHandle;
-pub use proxy_protocol::ClientAddress;

@@ -5,11 +5,10 @@
 //! Other members and health checks also connect from a load balancer's host, without a header. The first byte
 //! tells them apart: every header starts with a carriage return, and no request does.
 
-use std::fmt;
+use crate::ClientAddress;
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
@@ -19,38 +18,6 @@ const FIXED_HEADER_BYTES: usize = 16;
 /// Addresses take at most 36 bytes. The optional fields after them (names, certificates) are small and are
 /// skipped.
 const HEADER_BYTES_MAX: usize = 1_024;
-
-/// The best known address of a connection's client. Clones share the value.
-#[derive(Clone, Debug)]
-pub struct ClientAddress {
-    peer: SocketAddr,
-    proxied_address: Arc<OnceLock<SocketAddr>>,
-}
-
-impl ClientAddress {
-    /// Uses the peer's address until a PROXY header supplies another.
-    pub fn new(peer: SocketAddr) -> Self {
-        Self {
-            peer,
-            proxied_address: Arc::default(),
-        }
-    }
-
-    /// The address without the port, which is stable across connections.
-    pub fn ip(&self) -> IpAddr {
-        self.proxied_address
-            .get()
-            .unwrap_or(&self.peer)
-            .ip()
-            .to_canonical()
-    }
-}
-
-impl fmt::Display for ClientAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.proxied_address.get().unwrap_or(&self.peer).fmt(f)
-    }
-}
 
 /// A connection with its optional PROXY header stripped.
 pub(crate) struct ProxiedStream<S> {
@@ -67,7 +34,7 @@ impl<S> ProxiedStream<S> {
     /// The header is parsed only if the peer is one of `balancers`. From any other peer it is just a
     /// malformed request.
     pub(crate) fn new(stream: S, client: ClientAddress, balancers: &[IpAddr]) -> Self {
-        let is_balancer = balancers.contains(&client.peer.ip().to_canonical());
+        let is_balancer = balancers.contains(&client.peer().ip().to_canonical());
         Self {
             stream,
             client,
@@ -148,7 +115,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ProxiedStream<S> {
             let missing_bytes = bytes_needed(header)?;
             if missing_bytes == 0 {
                 if let Some(address) = client_address(header) {
-                    let _ = this.client.proxied_address.set(address);
+                    this.client.set_proxied(address);
                 }
                 this.partial_header = None;
                 break;

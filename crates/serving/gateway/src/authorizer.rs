@@ -1,6 +1,6 @@
 //! Decides what a caller may do, from the current state of their user, credential and the policies.
 //!
-//! Until the first administrator exists, everything is allowed. After that, anything that no role or policy
+//! Until the first administrator exists, it allows whatever the API lets through. After that, anything that no role or policy
 //! permits is denied.
 
 use crate::action::SpecialCredential;

@@ -226,6 +226,12 @@ impl Enforcer {
         self.authorizer.admit(&self.node.access(), caller, action)
     }
 
+    /// Whether the ledger has an administrator.
+    #[must_use]
+    pub fn requires_authentication(&self) -> bool {
+        self.node.access().requires_authentication()
+    }
+
     /// Rejects all callers except other nodes of the cluster, once authentication is enabled.
     ///
     /// # Errors

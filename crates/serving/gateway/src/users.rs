@@ -93,8 +93,16 @@ impl IssuedKey {
 /// The length of the part of a secret that only the approver receives. Each half has 128 bits.
 const APPROVER_PART_CHARACTERS: usize = 32;
 
-/// The user who makes a change. `None` while authentication is disabled, when everything is allowed.
-type Manager<'a> = Option<CurrentUser<'a>>;
+const NO_ADMINISTRATOR: &str =
+    "there is no administrator yet; create the first one with `shanraq access init`";
+
+/// Only the holder of the key file can create the first administrator, so nobody else may change access before.
+fn require_administrator(access: &Access) -> Result<(), AuthError> {
+    match access.requires_authentication() {
+        true => Ok(()),
+        false => Err(AuthError::access_change_rejected(NO_ADMINISTRATOR)),
+    }
+}
 
 pub(crate) fn revoke(key: &Arc<Key>) -> Change {
     Change::EndKey {
@@ -124,9 +132,7 @@ impl Users {
             attributes: user.attributes,
         };
         self.manage_access(request, |access, manager| {
-            if let Some(manager) = manager {
-                privileges::check_user_change(access, manager.actor, None, &add_user)?;
-            }
+            privileges::check_user_change(access, manager.actor, None, &add_user)?;
             Ok(vec![add_user.clone()])
         })
         .await
@@ -149,10 +155,8 @@ impl Users {
         };
         self.manage_access(request, |access, manager| {
             let user = require_user(access, name)?;
-            if let Some(manager) = manager {
-                let policies = self.authorizer.policies(access);
-                privileges::check_user_change(access, manager.actor, policies.as_deref(), &change)?;
-            }
+            let policies = self.authorizer.policies(access);
+            privileges::check_user_change(access, manager.actor, policies.as_deref(), &change)?;
             if update.revision.is_some_and(|revision| revision != user.revision) {
                 return Err(AuthError::access_change_rejected(ChangeResult::Stale));
             }
@@ -261,9 +265,7 @@ impl Users {
         };
         let issued = self.manage_access_with(request, preconditions, |access, manager| {
             let owner = require_user(access, &new_key.name)?;
-            if let Some(manager) = manager {
-                privileges::check_new_key(&self.authorizer.actions, &manager, owner, &key)?;
-            }
+            privileges::check_new_key(&self.authorizer.actions, &manager, owner, &key)?;
             if owner.is_disabled {
                 return Err(AuthError::access_change_rejected(format!(
                     "{} is disabled; enable the user first",
@@ -283,7 +285,7 @@ impl Users {
             Ok(replaced_invitations
                 .map(revoke)
                 .chain(remember_credential(owner))
-                .chain(manager.and_then(|manager| promotion::record_provisioner(manager.actor, owner)))
+                .chain(promotion::record_provisioner(manager.actor, owner))
                 .chain([add_key])
                 .collect())
         });
@@ -323,7 +325,7 @@ impl Users {
     pub(crate) async fn manage_access(
         &self,
         request: Request<'_>,
-        plan: impl Fn(&Access, Manager<'_>) -> Result<Vec<Change>, AuthError>,
+        plan: impl Fn(&Access, CurrentUser<'_>) -> Result<Vec<Change>, AuthError>,
     ) -> Result<(), AuthError> {
         self.manage_access_with(request, Preconditions::default(), plan)
             .await
@@ -333,15 +335,14 @@ impl Users {
         &self,
         request: Request<'_>,
         preconditions: Preconditions,
-        plan: impl Fn(&Access, Manager<'_>) -> Result<Vec<Change>, AuthError>,
+        plan: impl Fn(&Access, CurrentUser<'_>) -> Result<Vec<Change>, AuthError>,
     ) -> Result<(), AuthError> {
         self.plan_and_apply(request, preconditions, |access| {
             self.authorizer.admit(access, request.caller, request.action)?;
-            let manager = access
-                .requires_authentication()
-                .then(|| current_user(access, request.caller, SystemClock::wall_clock_now()));
+            require_administrator(access)?;
+            let manager = current_user(access, request.caller, SystemClock::wall_clock_now())?;
             let author = u64::try_from(request.caller.actor_id().0).map_err(|_| AuthError::Internal)?;
-            Ok((author, plan(access, manager.transpose()?)?))
+            Ok((author, plan(access, manager)?))
         })
         .await
     }

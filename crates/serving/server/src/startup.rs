@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::embedded_shards::EmbeddedServers;
 use crate::lost_blocks::{HeadFileTask, KnownHeads};
 use crate::{cluster, data_keys, first_administrator, journal, monitoring, runtime_settings};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use api::{ApiConfig, Listeners, ShardsConfig};
 use backup::archiving::{Archiving, require_own_archive};
 use backup::data_directory;
@@ -59,9 +59,11 @@ pub fn run(config: &Config, announce: impl FnOnce(SocketAddr, &Node) -> Result<(
         tracing::warn!(directory = %directory.display(), "there is no ledger in this directory yet; creating an empty one");
     }
     if config.access.administrator.is_none() && !server.node.access().requires_authentication() {
-        tracing::warn!(
-            "there is no administrator, so every client has full access; see `shanraq access init`"
-        );
+        let served = match config.cluster {
+            Some(_) => "every client has full access",
+            None => "only this Unix user and root are served",
+        };
+        tracing::warn!("there is no administrator, so {served}; see `shanraq access init`");
     }
     let listeners = server.bind("server.listen")?;
     let stop = server.runtime.block_on(async { stop_signal() })?;
@@ -215,6 +217,13 @@ impl Server {
     /// the API address's source.
     pub fn bind(&self, setting_name: &str) -> Result<Listeners> {
         let listen = self.config.server.listen;
+        // An added shard gets its users from shard 0, which must reach it first.
+        let decides_users = self.config.cluster.is_none() && self.config.shard_number() == 0;
+        ensure!(
+            listen.ip().is_loopback() || !decides_users || self.node.access().requires_authentication(),
+            "{setting_name}: {listen} is not loopback, and the ledger has no administrator; start the node on \
+             127.0.0.1, run `shanraq access init`, and then change the address"
+        );
         self.runtime.block_on(async {
             let api = bind_for_setting(setting_name, listen).await?;
             let members = match self

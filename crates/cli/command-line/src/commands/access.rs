@@ -70,10 +70,8 @@ struct RecoverArgs {
 /// Runs the command.
 pub fn run(args: &AccessArgs) -> Result<bool> {
     match &args.action {
-        Action::Init(init) => {
-            enable_authentication(&connect_for_proof(&args.remote)?, init, args.remote.json)
-        }
-        Action::Recover(options) => recover(&connect_for_proof(&args.remote)?, options, args.remote.json),
+        Action::Init(init) => enable_authentication(&connect_for_proof(&args.remote)?, init, &args.remote),
+        Action::Recover(options) => recover(&connect_for_proof(&args.remote)?, options, &args.remote),
         Action::Review => {
             let review = AdminClient::new(&args.remote)?.get("/v1/access/review")?;
             if review["tracks_activity"] == false {
@@ -101,13 +99,13 @@ fn connect_for_proof(remote: &RemoteArgs) -> Result<AdminClient> {
     Ok(client)
 }
 
-fn enable_authentication(client: &AdminClient, init: &InitArgs, is_json: bool) -> Result<bool> {
+fn enable_authentication(client: &AdminClient, init: &InitArgs, remote: &RemoteArgs) -> Result<bool> {
     let keys = KeyRing::read_file(&FileSystem, &init.key_file).context("--key-file")?;
     let time_s = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let proofs = storage::first_administrator_proofs(&keys, &gateway::bootstrap_message(&init.name, time_s));
     let request = json!({ "name": init.name, "time": time_s.to_string(), "proof": proofs[0] });
     let response = client.post("/v1/access/open", &request)?;
-    if !is_json {
+    if !remote.json {
         eprintln!(
             "{} is the first administrator; authentication is now required",
             init.name
@@ -117,10 +115,10 @@ fn enable_authentication(client: &AdminClient, init: &InitArgs, is_json: bool) -
             init.name
         );
     }
-    print_or_save_key(&response, init.print, is_json)
+    print_or_save_key(&response, init.print, remote)
 }
 
-fn recover(client: &AdminClient, options: &RecoverArgs, is_json: bool) -> Result<bool> {
+fn recover(client: &AdminClient, options: &RecoverArgs, remote: &RemoteArgs) -> Result<bool> {
     let keys = KeyRing::read_file(&FileSystem, &options.key_file).context("--key-file")?;
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let time = TimestampNs(u64::try_from(since_1970.as_nanos())?);
@@ -136,7 +134,7 @@ fn recover(client: &AdminClient, options: &RecoverArgs, is_json: bool) -> Result
         request["disables_approval"] = true.into();
     }
     let response = client.post("/v1/access/recover", &request)?;
-    if !is_json {
+    if !remote.json {
         let other_keys_state = if options.revoke_others {
             "have been revoked"
         } else {
@@ -147,11 +145,15 @@ fn recover(client: &AdminClient, options: &RecoverArgs, is_json: bool) -> Result
             options.name
         );
     }
-    print_or_save_key(&response, options.print, is_json)
+    print_or_save_key(&response, options.print, remote)
 }
 
 /// Prints a new key, or saves it for the CLI. A key that waits for approval is always printed, and gives `false`.
-pub fn print_or_save_key(response: &serde_json::Value, should_print: bool, is_json: bool) -> Result<bool> {
+pub fn print_or_save_key(
+    response: &serde_json::Value,
+    should_print: bool,
+    remote: &RemoteArgs,
+) -> Result<bool> {
     let key = response["key"].as_str().context("the node returned no key")?;
     let proposal = response["proposal"].as_str();
     if let Some(id) = proposal {
@@ -162,12 +164,12 @@ pub fn print_or_save_key(response: &serde_json::Value, should_print: bool, is_js
             "this is only the first part; its owner must append the 32 characters that the approver receives"
         );
     }
-    match (should_print || proposal.is_some(), is_json) {
+    match (should_print || proposal.is_some(), remote.json) {
         (true, true) => println!("{response}"),
         (true, false) => println!("{key}"),
         (false, _) => {
-            let file = key_file::save(key)?;
-            match is_json {
+            let file = key_file::save(key, &remote.address)?;
+            match remote.json {
                 true => println!("{}", json!({ "id": response["id"], "file": file })),
                 false => eprintln!(
                     "saved the key to {}; the CLI will use it automatically",

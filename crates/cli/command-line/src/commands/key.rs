@@ -104,7 +104,11 @@ pub fn run(args: &KeyArgs) -> Result<bool> {
             if let Some(note) = &add.note {
                 request["note"] = json!(note);
             }
-            print_or_save_key(&client.post("/v1/access/keys", &request)?, !add.save, json)
+            print_or_save_key(
+                &client.post("/v1/access/keys", &request)?,
+                !add.save,
+                &args.remote,
+            )
         }
         Action::Rotate(rotate) => {
             let old_key = list_keys(&client)?
@@ -130,7 +134,7 @@ pub fn run(args: &KeyArgs) -> Result<bool> {
             }
             let response = client.post("/v1/access/keys", &request)?;
             // Deliver the new key first, because it cannot be retrieved later.
-            if !print_or_save_key(&response, !rotate.save, json)? {
+            if !print_or_save_key(&response, !rotate.save, &args.remote)? {
                 eprintln!(
                     "the old key stays valid; after the approval, run `shanraq access key revoke {}`",
                     rotate.id

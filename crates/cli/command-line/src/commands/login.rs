@@ -43,10 +43,10 @@ pub fn run(args: &LoginArgs) -> Result<bool> {
         (None, Some(name)) => log_in_with_password(anonymous, name)?,
         (None, None) => log_in_with_invitation(anonymous)?,
     };
+    print_or_save_key(&session, false, &args.remote)?;
     if let Some(device_token) = session["device"].as_str() {
         key_file::write_private(&key_file::device_token_path()?, device_token)?;
     }
-    print_or_save_key(&session, false, args.remote.json)?;
     key_file::mark_as_session()?;
     Ok(true)
 }
@@ -58,7 +58,9 @@ fn log_in_with_password(client: AdminClient, name: &str) -> Result<Value> {
     if !code.is_empty() {
         request["code"] = code.into();
     }
-    if let Ok(device_token) = std::fs::read_to_string(key_file::device_token_path()?) {
+    if key_file::is_saved_for(&client.url())?
+        && let Ok(device_token) = std::fs::read_to_string(key_file::device_token_path()?)
+    {
         request["device"] = device_token.trim().into();
     }
     let session = client.post("/v1/access/login", &request)?;

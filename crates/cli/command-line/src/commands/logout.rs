@@ -1,7 +1,7 @@
 //! `shanraq logout`: revokes the command line's session.
 
 use crate::commands::user::print_done;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 use cli_client::admin_client::AdminClient;
 use cli_client::grpc::RemoteArgs;
@@ -19,6 +19,11 @@ pub struct LogoutArgs {
 
 /// Runs the command.
 pub fn run(args: &LogoutArgs) -> Result<bool> {
+    ensure!(
+        key_file::is_saved_for(&args.remote.address)?,
+        "--address: no session is saved for {}",
+        args.remote.address
+    );
     let client = AdminClient::new(&args.remote)?;
     match client.post("/v1/access/me/logout", &json!({})) {
         // The session has expired or was revoked, so only its file is left.

@@ -140,7 +140,7 @@ pub fn run(args: &UserArgs) -> Result<bool> {
             if !args.remote.json {
                 eprintln!("{name} has 3 days to use this code with `shanraq login --invited`:");
             }
-            return print_or_save_key(&response, true, args.remote.json);
+            return print_or_save_key(&response, true, &args.remote);
         }
         Action::Set(set) => {
             let mut request = json!({});

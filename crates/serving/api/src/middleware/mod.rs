@@ -4,6 +4,7 @@ pub mod browser;
 pub(crate) mod console;
 pub(crate) mod cross_site;
 pub(crate) mod memory;
+pub(crate) mod owner;
 pub(crate) mod read_only;
 pub(crate) mod routing;
 pub(crate) mod shard_routing;

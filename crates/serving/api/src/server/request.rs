@@ -4,7 +4,7 @@
 use crate::error::{ApiError, ErrorCode, error_response, is_grpc};
 use crate::grpc;
 use crate::middleware::memory::RequestAllowance;
-use crate::middleware::{browser, cross_site};
+use crate::middleware::{browser, cross_site, owner};
 use crate::operations::Operation;
 use crate::service::audit_record::PendingRecord;
 use crate::service::call::RequestContext;
@@ -21,7 +21,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use budget::{Budget, Occupant, Refusal};
 use connect::tls::PeerCertificate;
-use gateway::{ListenerKind, Permission};
+use gateway::{Caller, Identity, ListenerKind, Permission};
 use http_server::ClientAddress;
 use std::borrow::Cow;
 use std::pin::{Pin, pin};
@@ -29,6 +29,26 @@ use std::sync::Arc;
 use std::time::Instant;
 
 const MEMBERS_SERVICE_PREFIX: &str = "/shanraq.members.v1.Members/";
+
+fn client_of(request: &Request) -> Result<&ClientAddress, ApiError> {
+    request.extensions().get().ok_or(ApiError::Internal)
+}
+
+/// Whether a request would be served without any credential, although it needs one once there is an administrator.
+fn is_for_owner_only(
+    state: &ApiState,
+    operation: Option<&Operation>,
+    caller: &Caller,
+    request: &Request,
+) -> bool {
+    let is_public = || match operation {
+        Some(operation) => operation.action.permission == Permission::Nothing,
+        // Health checks and reflection.
+        None => request.uri().path().starts_with("/grpc."),
+    };
+    let holds_data_keys = matches!(caller.identity, Identity::Member | Identity::Monitor(_));
+    state.cluster.is_none() && !state.gateway.requires_authentication() && !holds_data_keys && !is_public()
+}
 
 /// Authenticates the caller and checks that it may call the operation.
 async fn admit_request(
@@ -39,11 +59,7 @@ async fn admit_request(
     request: &mut Request,
     record: &mut Option<PendingRecord>,
 ) -> Result<RequestContext, ApiError> {
-    let client_ip = request
-        .extensions()
-        .get::<ClientAddress>()
-        .ok_or(ApiError::Internal)?
-        .ip();
+    let client_ip = client_of(request)?.ip();
     let is_for_members = request.uri().path().starts_with(MEMBERS_SERVICE_PREFIX);
     let certificate = request.extensions().get::<PeerCertificate>().cloned();
     if let Some(operation) =
@@ -72,6 +88,9 @@ async fn admit_request(
     // The node that forwarded a request has checked it, and has removed its `Host`.
     if listener_kind == ListenerKind::Api && !caller.is_forwarded {
         cross_site::require_same_origin(request, state.config.relying_party.as_ref())?;
+        if is_for_owner_only(state, operation, &caller, request) {
+            owner::require_owner(request, client_of(request)?)?;
+        }
     }
     match operation {
         // This node may be lagging, so the writer decides. The writer never forwards a request again.

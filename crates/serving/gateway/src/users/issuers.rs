@@ -1,6 +1,7 @@
 //! Configures identity providers, and links users to their accounts there.
 
-use super::{Manager, privileges, promotion, revoke};
+use super::{privileges, promotion, revoke};
+use crate::authorizer::CurrentUser;
 use crate::login::{IssuerSetting, sign_on_issuer, stored_issuers};
 use crate::{AuthError, Request, Users};
 use access_state::{Access, Actor, Change, ISSUER_SETTING_PREFIX};
@@ -33,14 +34,12 @@ impl Users {
             sign_on.secret = Some(self.login_service.encrypt_client_secret(&name, &secret));
         }
         self.manage_access(request, |access, manager| {
-            if let Some(manager) = manager {
-                privileges::check_issuer(
-                    access,
-                    &manager,
-                    &name,
-                    stored_issuer(access, &name).iter().chain([&setting]),
-                )?;
-            }
+            privileges::check_issuer(
+                access,
+                &manager,
+                &name,
+                stored_issuer(access, &name).iter().chain([&setting]),
+            )?;
             self.login_service
                 .check_issuer(access, &name, &setting)
                 .map_err(|error| to_field_error(&error))?;
@@ -88,7 +87,7 @@ fn to_field_error(error: &IdentityError) -> AuthError {
 /// already as requested.
 pub(super) fn link_changes(
     access: &Access,
-    manager: Manager<'_>,
+    manager: CurrentUser<'_>,
     user: &Actor,
     issuer: &str,
     subject: Option<&str>,
@@ -106,9 +105,7 @@ pub(super) fn link_changes(
         }
     };
     if let Some(subject) = subject {
-        if let Some(manager) = manager {
-            privileges::check_link(&manager, user)?;
-        }
+        privileges::check_link(&manager, user)?;
         match access.actor_by_link(&url, subject) {
             Some(other) if other.number == user.number => return Ok(Vec::new()),
             Some(other) => {
@@ -124,10 +121,6 @@ pub(super) fn link_changes(
         Change::set_link(&user.name, &url, subject),
         Change::mark_linked_explicitly(&user.name),
     ];
-    changes.extend(
-        subject
-            .and(manager)
-            .and_then(|manager| promotion::record_provisioner(manager.actor, user)),
-    );
+    changes.extend(subject.and_then(|_| promotion::record_provisioner(manager.actor, user)));
     Ok(changes)
 }

@@ -1,7 +1,7 @@
 //! What the holder of the ledger's key file may do: create the first administrator, and give an administrator
 //! a new key.
 
-use super::{IssuedKey, revoke};
+use super::{IssuedKey, require_administrator, revoke};
 use crate::authenticator::is_one_of;
 use crate::authorizer::{CurrentUser, SECOND_NS};
 use crate::{AuthError, Request, Users, login};
@@ -163,11 +163,7 @@ impl Users {
             ..Preconditions::default()
         };
         self.plan_and_apply(request, preconditions, |access| {
-            if !access.requires_authentication() {
-                return Err(AuthError::access_change_rejected(
-                    "there is no administrator yet; create the first one with `shanraq access init`",
-                ));
-            }
+            require_administrator(access)?;
             self.check_proof(request, params.time, &proofs, &params.proof)?;
             if last_recovery(access).is_some_and(|last| params.time <= last) {
                 return Err(AuthError::invalid_field(

@@ -1,7 +1,7 @@
 //! Replaces the policies, and warns about effects that their author may not intend.
 
-use super::{Manager, privileges};
-use crate::authorizer::{SECOND_NS, current_user, policy_environment};
+use super::{privileges, require_administrator};
+use crate::authorizer::{CurrentUser, SECOND_NS, current_user, policy_environment};
 use crate::{AuthError, Caller, Permission, Request, Users, evaluator};
 use access_state::{Access, Actor, Change};
 use node::{SubmitError, SystemClock};
@@ -28,9 +28,8 @@ impl Users {
             let author = self
                 .require_no_escalation(request, &checked, &new_policies)
                 .await?;
-            let plan = |access: &Access, manager: Manager<'_>| {
-                let is_same_author =
-                    manager.map(|it| Arc::as_ptr(it.actor)) == author.as_ref().map(Arc::as_ptr);
+            let plan = |access: &Access, manager: CurrentUser<'_>| {
+                let is_same_author = Arc::ptr_eq(manager.actor, &author);
                 match is_same_author && Arc::ptr_eq(access.policies(), checked.policies()) {
                     true => Ok(vec![change.clone()]),
                     false => Err(SubmitError::PreconditionFailed.into()),
@@ -63,17 +62,15 @@ impl Users {
     }
 
     /// Compares the caller's rights under both policies. That can take long, so it runs below commit priority.
-    /// Returns the user who was compared, unless authentication is off.
+    /// Returns the user who was compared.
     async fn require_no_escalation(
         &self,
         request: Request<'_>,
         access: &Access,
         new_policies: &Arc<Policies>,
-    ) -> Result<Option<Arc<Actor>>, AuthError> {
+    ) -> Result<Arc<Actor>, AuthError> {
         self.authorizer.admit(access, request.caller, request.action)?;
-        if !access.requires_authentication() {
-            return Ok(None);
-        }
+        require_administrator(access)?;
         let now = SystemClock::wall_clock_now();
         let manager = current_user(access, request.caller, now)?;
         // If the stored policies cannot be read, only an administrator gets this far.
@@ -92,7 +89,7 @@ impl Users {
             };
             self.await_read(deadline, node::run_query(check)).await??;
         }
-        Ok(Some(manager.actor.clone()))
+        Ok(manager.actor.clone())
     }
 
     /// The permissions of which the user has at least a part, if they logged in now from the caller's address.

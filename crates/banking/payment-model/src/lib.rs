@@ -32,9 +32,7 @@ pub use ids::{
     payment_reference, transfer_id,
 };
 pub use iso4217::{IsoCurrency, iso_currency};
-pub use mapping::{
-    BankMatch, CSV_COLUMNS, Currency, DuplicatePolicy, MappedAccount, Mapping, UnmappedReason,
-};
+pub use mapping::{BankMatch, CSV_COLUMNS, Currency, MappedAccount, Mapping, UnmappedReason};
 pub use money::{AmountError, Decimal, format_minor, parse_amount};
 pub use outcome::{
     BatchReport, ImportReport, Outcome, OutcomeCounts, PaymentReport, Suspicion, SuspicionKind,

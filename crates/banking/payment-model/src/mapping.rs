@@ -8,8 +8,6 @@ mod file;
 mod prefixes;
 mod rule_index;
 
-pub use file::DuplicatePolicy;
-
 use crate::ids::{self};
 use crate::{AccountKind, AccountRef, Agent, NewAccount, PaymentsError};
 pub use csv::CSV_COLUMNS;
@@ -79,8 +77,8 @@ pub struct MappedAccount {
     pub kind: AccountKind,
     /// The account to create if it is missing.
     pub definition: NewAccount,
-    /// Whether a payment may create the account; `None` if the mapping does not specify it.
-    pub opened_by_payments: Option<bool>,
+    /// Whether a payment may create the account.
+    pub opened_by_payments: bool,
     pub number_state: crate::NumberState,
     /// The name that the account gets if it is opened.
     pub holder_name: Option<String>,
@@ -221,12 +219,6 @@ impl Mapping {
         self.time_zone_name()
             .and_then(|name| TimeZone::get(name).ok())
             .unwrap_or(TimeZone::UTC)
-    }
-
-    /// How to handle suspected duplicates of booked payments.
-    #[must_use]
-    pub fn duplicate_policy(&self) -> DuplicatePolicy {
-        self.file.payments.repeated
     }
 
     /// How many days apart two equal payments may be and still match, if one of them has no execution date.
@@ -457,7 +449,7 @@ fn new_mapped_account(
             account: ledger_account,
             metadata: Some(metadata),
         },
-        opened_by_payments: Some(true),
+        opened_by_payments: true,
         number_state: crate::NumberState::Derived,
         holder_name: None,
     }

@@ -4,7 +4,7 @@
 use crate::{PaymentsError, PortError};
 use ledger::EVENTS_PER_REQUEST_MAX;
 use ledger::{
-    Account, AccountId, AccountReply, Balances, Code, CreateTransferResult, DescribeLedgerResult,
+    Account, AccountId, AccountReply, Balances, CreateTransferResult, DescribeLedgerResult,
     LedgerDescription, LedgerId, RowKind, RowNumber, TimestampNs, Transfer, TransferId, TransferReply,
 };
 use std::collections::BTreeMap;
@@ -211,12 +211,6 @@ pub trait LedgerPort {
     ) -> Result<Vec<crate::NumberState>, PortError> {
         Ok(vec![crate::NumberState::Derived; numbers.len()])
     }
-
-    /// Returns the oldest accounts with this code, up to `limit`.
-    ///
-    /// # Errors
-    /// Fails if the request fails.
-    fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError>;
 
     /// Returns the existing transfers with these ids, in any order.
     ///

@@ -145,7 +145,7 @@ fn own_iban_with_another_banks_bic_is_rejected() {
 }
 
 #[test]
-fn payments_open_accounts_only_if_configured_or_inferred() {
+fn payments_open_accounts_only_if_the_mapping_asks_for_it() {
     let text = support::MAPPING.replace("opened_by_payments = true\n", "");
     let with_setting = |value: &str| {
         text.replace(
@@ -154,9 +154,8 @@ fn payments_open_accounts_only_if_configured_or_inferred() {
         )
     };
     for (text, has_opened_account, expected) in [
-        // The bank opened an account with this code explicitly, so payments must not open them.
         (text.clone(), true, "AC03"),
-        (text.clone(), false, "ACSC"),
+        (text.clone(), false, "AC03"),
         (with_setting("true"), true, "ACSC"),
         (with_setting("false"), false, "AC03"),
     ] {

@@ -16,13 +16,9 @@ struct TestBank {
 }
 
 impl TestBank {
-    fn new(duplicate_policy: &str) -> Self {
+    fn new() -> Self {
         let text = support::MAPPING.replace("[bank]\n", "[bank]\ntime_zone = \"Asia/Almaty\"\n");
-        let mapping = Mapping::parse(
-            &format!("{text}\n[payments]\nrepeated = \"{duplicate_policy}\"\n"),
-            "mapping.toml",
-        )
-        .unwrap();
+        let mapping = Mapping::parse(&text, "mapping.toml").unwrap();
         let mut ledger = MemoryLedger::default();
         ledger.state.follow_rules(ledger::RULES_VERSION);
         ledger.advance_to("2026-11-22T06:00Z");
@@ -75,14 +71,9 @@ fn rent_message(id: &str, created: &str, due: &str) -> String {
 }
 
 #[test]
-fn changed_rows_and_lost_leading_zeros_are_detected_under_every_policy() {
-    for (duplicate_policy, date) in [
-        ("warn", "2026-11-22"),
-        ("warn", ""),
-        ("refuse", "2026-11-22"),
-        ("refuse", ""),
-    ] {
-        let mut bank = TestBank::new(duplicate_policy);
+fn changed_rows_and_lost_leading_zeros_are_detected() {
+    for date in ["2026-11-22", ""] {
+        let mut bank = TestBank::new();
         assert_eq!(
             bank.import_csv(
                 date,
@@ -117,7 +108,7 @@ fn changed_rows_and_lost_leading_zeros_are_detected_under_every_policy() {
 
 #[test]
 fn among_equal_rows_the_one_with_the_paid_text_is_the_duplicate() {
-    let mut bank = TestBank::new("refuse");
+    let mut bank = TestBank::new();
     assert_eq!(
         bank.import_csv("2026-11-22", &[("A1", 1, 10, "Invoice 1")]),
         "ACSC"
@@ -133,7 +124,7 @@ fn among_equal_rows_the_one_with_the_paid_text_is_the_duplicate() {
 
 #[test]
 fn undated_row_matches_others_for_seven_days_and_itself_forever() {
-    let mut bank = TestBank::new("refuse");
+    let mut bank = TestBank::new();
     assert_eq!(bank.import_csv("", &[("A", 1, 10, "Rent")]), "ACSC");
     bank.ledger.advance_to("2026-11-29T06:00Z");
     assert_eq!(bank.import_csv("", &[("B", 1, 10, "Rnet")]), "AM05");
@@ -149,7 +140,7 @@ fn undated_row_matches_others_for_seven_days_and_itself_forever() {
 
 #[test]
 fn a_payment_that_was_booked_long_before_its_day_is_found() {
-    let mut bank = TestBank::new("refuse");
+    let mut bank = TestBank::new();
     bank.future_payments = FuturePaymentPolicy::Book;
     assert_eq!(bank.import_csv("2027-03-01", &[("A", 1, 10, "")]), "ACSC");
     bank.ledger.advance_to("2027-03-02T06:00Z");
@@ -164,7 +155,7 @@ fn a_payment_that_was_booked_long_before_its_day_is_found() {
 
 #[test]
 fn immediate_date_counts_as_undated_even_with_a_reused_message_id() {
-    let mut bank = TestBank::new("refuse");
+    let mut bank = TestBank::new();
     for expected in ["ACSC", "again"] {
         for month in ["09", "10", "11"] {
             assert_eq!(
@@ -194,7 +185,7 @@ fn execution_times_keep_their_time_and_offset() {
         ),
     ] {
         let due = u64::try_from(due.parse::<jiff::Timestamp>().unwrap().as_nanosecond()).unwrap();
-        let (mut xml_bank, mut csv_bank) = (TestBank::new("refuse"), TestBank::new("refuse"));
+        let (mut xml_bank, mut csv_bank) = (TestBank::new(), TestBank::new());
         assert_eq!(
             xml_bank.import(&rent_message(
                 "M",
@@ -209,7 +200,7 @@ fn execution_times_keep_their_time_and_offset() {
             [due; 2]
         );
     }
-    let mut bank = TestBank::new("refuse");
+    let mut bank = TestBank::new();
     bank.future_payments = FuturePaymentPolicy::Refuse;
     assert_eq!(bank.import_csv("11/22/2026 3:00 PM", &[("1", 1, 10, "")]), "DT01");
     assert_eq!(
@@ -220,7 +211,7 @@ fn execution_times_keep_their_time_and_offset() {
 
 #[test]
 fn a_cancelled_payment_is_not_paid_by_its_file_and_blocks_no_other() {
-    let mut bank = TestBank::new("refuse");
+    let mut bank = TestBank::new();
     let row = [("1", 1, 10, "")];
     assert_eq!(bank.import_csv("2026-12-01", &row), "2026-12-01");
     bank.future_payments = FuturePaymentPolicy::Refuse;
@@ -248,7 +239,7 @@ fn one_account_number_at_two_branches_is_refused() {
             xml.replace(&account, &format!("{agent}<CdtrAcct><Id><Othr><Id>7</Id><SchmeNm><Prtry>CUST</Prtry></SchmeNm></Othr></Id></CdtrAcct>"))
         })
     };
-    let mut bank = TestBank::new("warn");
+    let mut bank = TestBank::new();
     assert_eq!(
         bank.import(&message_to_branches("A", &["200001", "200002"])),
         "AC03 AC03"
@@ -296,7 +287,7 @@ fn total_must_match_the_rows_that_it_can_cover() {
                 Some(total) => format!(",,,{total},,,\n"),
                 None => format!("{index},{OVERDRAFT_ACCOUNT},{},{cell},EUR,,\n", own_iban(1)),
             });
-        let statuses = TestBank::new("refuse").import(&format!("{HEADER}{}", lines.collect::<String>()));
+        let statuses = TestBank::new().import(&format!("{HEADER}{}", lines.collect::<String>()));
         let expected = if is_valid { "ACSC" } else { "AM10" };
         assert!(
             statuses.split(' ').all(|status| status.starts_with(expected)),
@@ -361,13 +352,13 @@ fn total_is_detected_in_any_position() {
         for (amount, expected) in [("60.00", "ACSC"), ("6.00", "AM10")] {
             let total = total.replace('#', amount);
             assert_eq!(
-                TestBank::new("refuse").import(&format!("{HEADER}{row}{total}\n")),
+                TestBank::new().import(&format!("{HEADER}{row}{total}\n")),
                 expected,
                 "{total}"
             );
             if !total.contains('-') {
                 assert_eq!(
-                    TestBank::new("refuse").import(&format!("Payroll,,,2026\n{total}\n{HEADER}{row}")),
+                    TestBank::new().import(&format!("Payroll,,,2026\n{total}\n{HEADER}{row}")),
                     expected,
                     "{total} above"
                 );
@@ -375,23 +366,19 @@ fn total_is_detected_in_any_position() {
         }
     }
     assert_eq!(
-        TestBank::new("refuse").import(&format!("Total payroll 2026\n{HEADER}{row}Total payments: 1\n")),
+        TestBank::new().import(&format!("Total payroll 2026\n{HEADER}{row}Total payments: 1\n")),
         "ACSC"
     );
 }
 
 #[test]
 fn changing_the_time_zone_does_not_hide_a_match() {
-    let mut bank = TestBank::new("refuse");
+    let mut bank = TestBank::new();
     assert_eq!(
         bank.import_csv("2026-11-20T19:30:00Z", &[("A", 1, 10, "")]),
         "ACSC"
     );
-    bank.mapping = Mapping::parse(
-        &format!("{}\n[payments]\nrepeated = \"refuse\"\n", support::MAPPING),
-        "mapping.toml",
-    )
-    .unwrap();
+    bank.mapping = support::mapping();
     assert_eq!(
         bank.import_csv("2026-11-20T19:30:00Z", &[("A", 1, 10, "")]),
         "again"
@@ -407,18 +394,16 @@ fn a_row_with_another_end_to_end_id_is_not_reported_as_paid() {
             own_iban(1)
         )
     };
-    for duplicate_policy in ["warn", "refuse"] {
-        let mut bank = TestBank::new(duplicate_policy);
-        assert_eq!(
-            ["INV-1", "INV-2", "INV-1", ""].map(|invoice| bank.import(&csv(invoice))),
-            ["ACSC", "AM05", "again", "again"]
-        );
-    }
+    let mut bank = TestBank::new();
+    assert_eq!(
+        ["INV-1", "INV-2", "INV-1", ""].map(|invoice| bank.import(&csv(invoice))),
+        ["ACSC", "AM05", "again", "again"]
+    );
 }
 
 #[test]
 fn a_reference_that_paid_rows_share_still_reveals_a_correction() {
-    let mut bank = TestBank::new("warn");
+    let mut bank = TestBank::new();
     assert_eq!(
         bank.import_csv("2026-11-22", &[("S", 1, 10, ""), ("S", 2, 20, "")]),
         "ACSC ACSC"
@@ -429,7 +414,7 @@ fn a_reference_that_paid_rows_share_still_reveals_a_correction() {
 
 #[test]
 fn an_old_undated_file_that_was_just_paid_is_recognized_in_a_new_export() {
-    let mut bank = TestBank::new("refuse");
+    let mut bank = TestBank::new();
     for (id, created, expected) in [
         ("M", "2026-08-01T08:00:00", "ACSC"),
         ("N", "2026-11-22T08:00:00", "AM05"),
@@ -465,7 +450,7 @@ fn a_payment_that_an_application_holds_or_has_booked_is_a_duplicate() {
         (Flags::empty(), 0, 20_261_120, None, "AM05 ACSC"),
         (Flags::empty(), 0, 20_261_122, None, "AM05 ACSC"),
     ] {
-        let mut bank = TestBank::new("refuse");
+        let mut bank = TestBank::new();
         assert_eq!(bank.import_csv("2026-11-22", &[("A", 1, 1, "")]), "ACSC");
         let payment = Transfer {
             id: TransferId(1),
@@ -499,7 +484,7 @@ fn a_payment_that_an_application_holds_or_has_booked_is_a_duplicate() {
 
 #[test]
 fn a_payment_counts_as_paid_until_it_is_refunded_in_full() {
-    let mut bank = TestBank::new("warn");
+    let mut bank = TestBank::new();
     assert_eq!(bank.import_csv("2026-11-22", &[("01", 1, 10, "")]), "ACSC");
     let paid = bank.ledger.rows[0].0.transfer;
     for expected in ["again", "NARR"] {
@@ -520,7 +505,7 @@ fn debtors_and_references_are_looked_up_in_batches() {
                 own_iban(number)
             );
         }
-        let mut bank = TestBank::new("refuse");
+        let mut bank = TestBank::new();
         bank.import(&csv);
         bank.ledger.history_requests
     });
@@ -530,9 +515,9 @@ fn debtors_and_references_are_looked_up_in_batches() {
 #[test]
 fn an_undated_file_is_not_paid_again_in_another_time_zone() {
     for (window, is_from_release, expected) in [(0, false, "again"), (1, false, "again"), (0, true, "AM05")] {
-        let mut bank = TestBank::new("warn");
+        let mut bank = TestBank::new();
         let text = format!(
-            "{}\n[payments]\nrepeated = \"warn\"\nundated_window_days = {window}\n",
+            "{}\n[payments]\nundated_window_days = {window}\n",
             support::MAPPING
         );
         bank.mapping = Mapping::parse(&text, "mapping.toml").unwrap();
@@ -552,7 +537,7 @@ fn an_undated_file_is_not_paid_again_in_another_time_zone() {
 
 #[test]
 fn the_refusal_of_a_reversed_payment_names_its_replacement() {
-    let mut bank = TestBank::new("warn");
+    let mut bank = TestBank::new();
     let text = rent_message("M", "2026-11-22T08:00:00", "<Dt>2026-11-22</Dt>");
     assert_eq!(bank.import(&text), "ACSC");
     let paid = bank.ledger.rows[0].0.transfer;
@@ -578,4 +563,15 @@ fn the_refusal_of_a_reversed_payment_names_its_replacement() {
     .unwrap();
     let outcome = format!("{:?}", report.batches[0].payments[0].outcome);
     assert!(outcome.contains("replaced by transfer 77,"), "{outcome}");
+}
+
+#[test]
+fn no_mapping_lets_a_suspected_duplicate_be_paid_without_a_confirmation() {
+    for setting in ["", "repeated = 'warn'", "repeated = 'refuse'"] {
+        let mut bank = TestBank::new();
+        let text = format!("{}\n[payments]\n{setting}\n", support::MAPPING);
+        bank.mapping = Mapping::parse(&text, "mapping.toml").unwrap();
+        let statuses = ["A", "B"].map(|id| bank.import_csv("2026-11-22", &[(id, 1, 10, "Invoice 4711")]));
+        assert_eq!(statuses, ["ACSC", "AM05"], "{setting}");
+    }
 }

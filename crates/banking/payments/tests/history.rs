@@ -2,7 +2,7 @@
 
 use crate::support::{self, MemoryLedger, OVERDRAFT_ACCOUNT, foreign_iban, no_progress, statuses};
 use ledger::{CreateTransferResult, TimestampNs, Transfer, TransferFlags, TransferId};
-use payments::{ImportOptions, LedgerPort, NewTransfer, import_collecting, open_payments_from_bytes};
+use payments::{LedgerPort, NewTransfer, import_collecting, open_payments_from_bytes};
 use serde_json::{Value, json};
 
 /// Imports one undated payment to each creditor. The payment ids are the positions.
@@ -12,10 +12,7 @@ fn import(books: &mut MemoryLedger, creditors: &[u64]) -> Vec<String> {
         csv += &format!("P{index},{OVERDRAFT_ACCOUNT},{},5,EUR\n", foreign_iban(*creditor));
     }
     let mapping = support::mapping();
-    let options = ImportOptions {
-        refuse_duplicates: true,
-        ..support::import_options(books)
-    };
+    let options = support::import_options(books);
     let mut file = open_payments_from_bytes(csv.into(), &mapping).unwrap();
     statuses(&import_collecting(&mapping, &options, file.as_mut(), books, &mut no_progress()).unwrap())
 }

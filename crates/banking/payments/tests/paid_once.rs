@@ -397,11 +397,7 @@ impl Simulation {
 
 #[test]
 fn no_payment_is_made_twice_and_the_dry_run_matches_the_import() {
-    let mapping = Mapping::parse(
-        &format!("{}\n[payments]\nrepeated = \"refuse\"\n", support::MAPPING),
-        "mapping.toml",
-    )
-    .unwrap();
+    let mapping = Mapping::parse(support::MAPPING, "mapping.toml").unwrap();
     for seed in 0..std::env::var("SHANRAQ_SEEDS").map_or(150, |seeds| seeds.parse().unwrap()) {
         println!("seed {seed}");
         let start = date(2026, 2, 2);

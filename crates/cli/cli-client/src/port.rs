@@ -7,8 +7,8 @@ use crate::grpc::{CallFailed, GrpcClient, PermissionDenied};
 use anyhow::Error;
 use import_lock::ImportLock;
 use ledger::{
-    Account, AccountId, AccountReply, Code, CreateTransferResult, DescribeLedgerResult, LedgerDescription,
-    RowKind, RowNumber, TimestampNs, TransferId, TransferReply,
+    Account, AccountId, AccountReply, CreateTransferResult, DescribeLedgerResult, LedgerDescription, RowKind,
+    RowNumber, TimestampNs, TransferId, TransferReply,
 };
 use payments::{
     BalanceReading, EntryPage, EntryRow, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount,
@@ -223,21 +223,6 @@ impl LedgerPort for GrpcPort {
         numbers: &[payments::AccountNumber],
     ) -> Result<Vec<payments::NumberState>, PortError> {
         self.remote().number_states(numbers).map_err(port_error)
-    }
-
-    fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {
-        let request = proto::QueryRequest {
-            code: u32::from(code.0),
-            limit: limit as u32,
-            order: proto::Order::OldestFirst as i32,
-            ..proto::QueryRequest::default()
-        };
-        let page = self.remote().call(request, async |client, request| {
-            client.query_accounts(request).await
-        });
-        let found = page.map_err(port_error)?.accounts;
-        let accounts = found.iter().map(convert::account_from_wire);
-        accounts.collect::<Result<_, _>>().map_err(invalid_response)
     }
 
     fn lookup_transfers(&mut self, ids: &[TransferId]) -> Result<Vec<payments::StoredTransfer>, PortError> {
@@ -548,7 +533,7 @@ mod tests {
             user_data_32: u32::MAX,
             timeout: u32::MAX,
             ledger: LedgerId(u32::MAX),
-            code: Code(u16::MAX),
+            code: ledger::Code(u16::MAX),
             flags: TransferFlags::all(),
             timestamp: TimestampNs(u64::MAX),
         };

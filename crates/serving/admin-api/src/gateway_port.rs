@@ -12,7 +12,7 @@ use budget::Allowance;
 use gateway::{Action, AuthError, Caller, Gateway, QueryKey, Request, RequestKey, VisibleTransfer};
 use history::{Filter, Order};
 use ledger::{
-    Account, AccountId, AccountReply, Code, DescribeLedgerResult, EVENTS_PER_REQUEST_MAX, LedgerDescription,
+    Account, AccountId, AccountReply, DescribeLedgerResult, EVENTS_PER_REQUEST_MAX, LedgerDescription,
     RowKind, RowNumber, TimestampNs, Transfer, TransferId, TransferReply,
 };
 use node::{AccountEntryFilter, LockRequest, ScheduledQuery, TransferState};
@@ -409,19 +409,6 @@ impl LedgerPort for GatewayPort {
                 .number_states(step.request(), numbers)
                 .await?
                 .into_inner())
-        })
-    }
-
-    fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {
-        let query = Filter {
-            code,
-            limit: limit as u32,
-            order: Order::OldestFirst,
-            ..Filter::default()
-        };
-        self.call("queryAccounts", &query, |step, query| async move {
-            let page = step.gateway.reads.query_accounts(step.request(), query).await?;
-            Ok(page.items.iter().map(|view| view.account).collect())
         })
     }
 

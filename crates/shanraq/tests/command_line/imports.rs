@@ -22,10 +22,7 @@ impl ImportFixture {
     fn new() -> Self {
         let fixture = Self(tempfile::tempdir().unwrap());
         fixture.write("warn.toml", MAPPING);
-        fixture.write(
-            "refuse.toml",
-            &format!("{MAPPING}[payments]\nrepeated = 'refuse'\n"),
-        );
+        fixture.write("refuse.toml", MAPPING);
         fixture
     }
 

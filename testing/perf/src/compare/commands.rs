@@ -14,7 +14,7 @@ const RESTORED_TRANSFERS: u32 = 1_000_000;
 const MAPPING: &str = r#"
 bank = { name = "Tulpar Bank", bics = ["TULPKZKA"] }
 currency = [{ code = "EUR" }]
-own = [{ iban_prefix = "KZ??998", code = 2010 }]
+own = [{ iban_prefix = "KZ??998", code = 2010, opened_by_payments = true }]
 clearing = [{ account = "TARGET-EUR", code = 1110 }]
 "#;
 

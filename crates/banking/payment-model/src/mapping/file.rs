@@ -53,29 +53,19 @@ pub(super) struct Bank {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct PaymentRules {
-    /// How to handle suspected duplicates.
-    pub(super) repeated: DuplicatePolicy,
+    /// Ignored. Stored mappings have it.
+    #[serde(rename = "repeated")]
+    _repeated: serde::de::IgnoredAny,
     pub(super) undated_window_days: u8,
 }
 
 impl Default for PaymentRules {
     fn default() -> Self {
         Self {
-            repeated: DuplicatePolicy::default(),
+            _repeated: serde::de::IgnoredAny,
             undated_window_days: 7,
         }
     }
-}
-
-/// How to handle a payment with the same debtor, creditor, amount and day as a booked one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum DuplicatePolicy {
-    /// Book it, and add a note to the report.
-    #[default]
-    Warn,
-    /// Reject it (AM05).
-    Refuse,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -142,9 +132,9 @@ pub(super) struct OwnAccountRule {
     /// Accepted for compatibility and ignored: every identifier may have one account per currency.
     #[serde(default, rename = "per_currency")]
     _per_currency: bool,
-    /// Whether a payment opens a missing account instead of being rejected. The default is inferred from the
-    /// bank's past practice; see `booking::accounts` in `payments`.
-    pub(super) opened_by_payments: Option<bool>,
+    /// Whether a payment opens a missing account instead of being rejected.
+    #[serde(default)]
+    pub(super) opened_by_payments: bool,
 }
 
 #[derive(Clone, Debug, Deserialize)]

@@ -3,24 +3,14 @@
 //!
 //! A payment is sent only if its freshly read accounts allow it. A rejection by the ledger would use up the
 //! transfer id, and the same file could never pay it later.
-//!
-//! Unless the mapping specifies it, the bank's past practice decides whether a payment opens a missing
-//! account. If accounts with that code have opening balances, the bank opens them explicitly and an unknown
-//! account is an error. Otherwise payments open accounts on first use.
 
 use crate::planning::directory_reader::DirectoryReader;
-use ledger::{
-    Account, AccountFlags, AccountId, Amount, Code, CreateAccountResult, EVENTS_PER_REQUEST_MAX, TransferId,
-};
-use payment_model::ids::{self};
+use ledger::{Account, AccountFlags, AccountId, Amount, CreateAccountResult, EVENTS_PER_REQUEST_MAX};
 use payment_model::port::{check_result_count, split_requests};
 use payment_model::{
     AccountKind, AccountNumber, LedgerPort, MappedAccount, NewAccount, NumberState, PaymentsError, Reason,
 };
 use std::collections::{HashMap, HashSet};
-
-/// How many of the oldest accounts with a code are sampled to infer how the bank opens them.
-const ACCOUNT_SAMPLE_SIZE: usize = 500;
 
 const RESERVED: &str = "its number is only an alias of an account, or that account is hidden from you; give the \
                         account its number with `shanraq account set-number`, or remove the alias. After a restore, replay first";
@@ -46,8 +36,6 @@ pub(crate) struct AccountCache {
     overdrafts: HashMap<AccountId, Amount>,
     /// Accounts that cannot be used, with the reason.
     unusable: HashMap<AccountId, String>,
-    /// Per account code: whether payments open accounts, if the mapping does not specify it.
-    inferred_auto_open: HashMap<Code, bool>,
     /// Accounts that already have a note, so that each is reported once.
     noted_ids: HashSet<AccountId>,
     /// Notes about existing accounts that differ from the mapping.
@@ -105,7 +93,7 @@ impl AccountCache {
                         ));
                     }
                 }
-                None if opener == AccountOpener::Bank || self.is_opened_by_payments(ledger, account)? => {
+                None if opener == AccountOpener::Bank || account.opened_by_payments => {
                     missing.push(with_name(
                         &account.definition,
                         holder_names.get(&account.id()).copied(),
@@ -166,26 +154,6 @@ impl AccountCache {
         }
         missing.retain(|it| !claimed.contains_key(&it.account.id));
         Ok(())
-    }
-
-    fn is_opened_by_payments(
-        &mut self,
-        ledger: &mut dyn LedgerPort,
-        account: &MappedAccount,
-    ) -> Result<bool, PaymentsError> {
-        let code = account.definition.account.code;
-        if let Some(auto_open) = account
-            .opened_by_payments
-            .or(self.inferred_auto_open.get(&code).copied())
-        {
-            return Ok(auto_open);
-        }
-        let oldest = ledger.accounts_with_code(code, ACCOUNT_SAMPLE_SIZE)?;
-        let opening_ids: Vec<TransferId> = oldest.iter().map(|account| ids::opening_id(account.id)).collect();
-        let is_opened_by_payments =
-            opening_ids.is_empty() || ledger.lookup_transfers(&opening_ids)?.is_empty();
-        self.inferred_auto_open.insert(code, is_opened_by_payments);
-        Ok(is_opened_by_payments)
     }
 
     /// Creates accounts without checking who may open them.
@@ -303,7 +271,7 @@ impl AccountCache {
     ) -> Result<Account, Rejection> {
         let Some(found) = self.accounts.get(&account.id()) else {
             let text = format!(
-                "account {} does not exist; import an opening balance for it, or set opened_by_payments in \
+                "account {} does not exist; open it, import an opening balance for it, or set opened_by_payments in \
                  the mapping",
                 display_name(&account.definition)
             );

@@ -6,9 +6,8 @@
 
 use crate::booking::accounts::display_name;
 use ledger::{
-    Account, AccountFlags, AccountId, AccountReply, Balances, Code, CreateAccountResult,
-    CreateTransferResult, DescribeLedgerResult, LedgerDescription, TimestampNs, Transfer, TransferFlags,
-    TransferId, TransferReply,
+    Account, AccountFlags, AccountId, AccountReply, Balances, CreateAccountResult, CreateTransferResult,
+    DescribeLedgerResult, LedgerDescription, TimestampNs, Transfer, TransferFlags, TransferId, TransferReply,
 };
 use payment_model::{
     AccountNumber, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, NumberState,
@@ -21,8 +20,6 @@ pub struct DryRun<'p> {
     now: TimestampNs,
     /// Every account that was read or opened, with the simulated transfers applied.
     accounts: HashMap<AccountId, Account>,
-    /// The accounts that were opened, by code.
-    opened_by_code: HashMap<Code, Vec<AccountId>>,
     announcements: Vec<String>,
     /// Whether simulated transfers are recorded. Only subsequent files need them.
     records_transfers: bool,
@@ -41,7 +38,6 @@ impl<'p> DryRun<'p> {
             ledger,
             now: payment_model::calendar::to_ledger_time(now),
             accounts: HashMap::new(),
-            opened_by_code: HashMap::new(),
             announcements: Vec::new(),
             records_transfers: true,
             transfers: HashMap::new(),
@@ -122,10 +118,6 @@ impl LedgerPort for DryRun<'_> {
         );
         for NewAccount { account, .. } in accounts {
             self.accounts.insert(account.id, *account);
-            self.opened_by_code
-                .entry(account.code)
-                .or_default()
-                .push(account.id);
         }
         Ok(vec![
             AccountReply {
@@ -183,22 +175,6 @@ impl LedgerPort for DryRun<'_> {
 
     fn number_states(&mut self, numbers: &[AccountNumber]) -> Result<Vec<NumberState>, PortError> {
         self.ledger.number_states(numbers)
-    }
-
-    fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {
-        let opened = self
-            .opened_by_code
-            .get(&code)
-            .into_iter()
-            .flatten()
-            .map(|id| self.accounts[id]);
-        Ok(self
-            .ledger
-            .accounts_with_code(code, limit)?
-            .into_iter()
-            .chain(opened)
-            .take(limit)
-            .collect())
     }
 
     fn lookup_transfers(&mut self, ids: &[TransferId]) -> Result<Vec<StoredTransfer>, PortError> {

@@ -21,8 +21,7 @@ use crate::readers::parsed_file::ParsedOnce;
 use ledger::{DescribeLedgerResult, LedgerId};
 use payment_model::calendar::Calendar;
 use payment_model::{
-    BatchReport, DuplicatePolicy, ImportReport, LedgerPort, Mapping, PaymentFile, PaymentReport,
-    PaymentsError, Progress,
+    BatchReport, ImportReport, LedgerPort, Mapping, PaymentFile, PaymentReport, PaymentsError, Progress,
 };
 use std::fmt;
 
@@ -114,16 +113,9 @@ pub fn import_file(
         options,
         calendar,
     };
-    let mut report = ImportReport::new(&outline.file, outline.confirmation_code);
-    match port.lock(&outline.lock_keys) {
-        Err(error) if error.is_denied && mapping.duplicate_policy() == DuplicatePolicy::Warn => {
-            report.notes.push(format!(
-                "could not lock out concurrent imports of the same payments: {error}"
-            ));
-        }
-        lock_result => lock_result.map_err(PaymentsError::from)?,
-    }
-    let findings = find_existing_payments(&context, &mut outline, file, port, progress, &mut report.notes);
+    let report = ImportReport::new(&outline.file, outline.confirmation_code);
+    port.lock(&outline.lock_keys).map_err(PaymentsError::from)?;
+    let findings = find_existing_payments(&context, &mut outline, file, port, progress);
     let result = findings.map_err(ImportFailure::from).and_then(|findings| {
         sink.begin(&report);
         BookingPass::new(&context, &outline, report).run(file, &findings, port, progress, sink)

@@ -22,8 +22,8 @@ use payment_model::calendar::{Day, format_date_time, to_timestamp};
 use payment_model::references::provided_id;
 use payment_model::uetr::normalize_uetr;
 use payment_model::{
-    BatchReport, DuplicatePolicy, ImportReport, LedgerPort, Outcome, OutcomeCounts, PaymentFile,
-    PaymentReport, PaymentsError, Progress, Reason, Stage, Suspicion, SuspicionKind,
+    BatchReport, ImportReport, LedgerPort, Outcome, OutcomeCounts, PaymentFile, PaymentReport, PaymentsError,
+    Progress, Reason, Stage, Suspicion, SuspicionKind,
 };
 use std::collections::HashSet;
 
@@ -43,7 +43,6 @@ pub(crate) struct BookingPass<'a> {
     /// reuse another payment's reference, or are suspected duplicates. Each becomes a note in the report.
     identical_rows: RowCounter,
     reused_reference_rows: RowCounter,
-    suspected_duplicates: RowCounter,
     /// Undated rows that were already paid more than `undated_window_days` ago. They are not paid again, but
     /// may belong to a new payment run that reuses the same ids.
     undated_already_paid: RowCounter,
@@ -168,7 +167,6 @@ impl<'a> BookingPass<'a> {
             has_started_booking: false,
             identical_rows: RowCounter::default(),
             reused_reference_rows: RowCounter::default(),
-            suspected_duplicates: RowCounter::default(),
             undated_already_paid: RowCounter::default(),
             invalid_uetrs: RowCounter::default(),
         }
@@ -217,10 +215,6 @@ impl<'a> BookingPass<'a> {
             ),
             self.identical_rows.to_note("payments are identical to an earlier one in the file, and were also paid"),
             self.reused_reference_rows.to_note("payments reuse the reference of an earlier payment, and were paid separately"),
-            self.suspected_duplicates.to_note(
-                "payments have the same debtor, creditor, amount and day as booked ones, and were paid again \
-                 (set payments.repeated = \"refuse\" in the mapping to reject them)",
-            ),
             self.invalid_uetrs.to_note("payments have a uetr that is not a valid UUID, so it cannot reveal a correction"),
         ];
         self.report.accounts_opened = self.accounts.opened_count;
@@ -253,9 +247,7 @@ impl<'a> BookingPass<'a> {
     /// operator's approval, or is not due yet. Any other row stays bookable.
     fn screen_row(&mut self, row: &mut PaymentRow, findings: &RowFindings) {
         let ImportContext {
-            mapping,
-            options,
-            calendar,
+            options, calendar, ..
         } = self.context;
         let Some(bookable) = &row.bookable else { return };
         let future_due = bookable.future_due;
@@ -289,19 +281,12 @@ impl<'a> BookingPass<'a> {
                 .confirmations
                 .iter()
                 .any(|confirmation| confirmation.covers(self.outline.confirmation_code, row.number, kind));
-            let policy_only_warns =
-                mapping.duplicate_policy() == DuplicatePolicy::Warn && !options.refuse_duplicates;
-            let is_allowed_by_policy = policy_only_warns
-                && kind == SuspicionKind::Duplicate
-                && findings.changed_from.is_none()
-                && findings.corrected_from.is_none()
-                && findings.unused_id.conflict != Some(IdConflict::DifferentEndToEndId);
             row.suspicion = Some(Suspicion {
                 kind,
                 text: text.clone(),
                 is_confirmed,
             });
-            if !is_confirmed && !is_allowed_by_policy {
+            if !is_confirmed {
                 let reason = if kind == SuspicionKind::Cancelled {
                     Reason::Narrative
                 } else {
@@ -369,12 +354,6 @@ impl<'a> BookingPass<'a> {
                 .count_if(bookable.identity.repeat_rank > 0, line);
             self.reused_reference_rows
                 .count_if(submission.unused_id.is_primary_id_taken, line);
-            self.suspected_duplicates.count_if(
-                row.suspicion
-                    .as_ref()
-                    .is_some_and(|suspicion| !suspicion.is_confirmed),
-                line,
-            );
             true
         });
         Booking {

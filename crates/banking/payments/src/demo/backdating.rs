@@ -1,8 +1,8 @@
 //! A ledger wrapper that creates accounts and transfers in the past.
 
 use ledger::{
-    Account, AccountFlags, AccountId, AccountReply, Code, DescribeLedgerResult, LedgerDescription,
-    TimestampNs, TransferFlags, TransferId, TransferReply,
+    Account, AccountFlags, AccountId, AccountReply, DescribeLedgerResult, LedgerDescription, TimestampNs,
+    TransferFlags, TransferId, TransferReply,
 };
 use payment_model::{
     AccountNumber, HistoryKey, HistoryQuery, IdState, LedgerPort, NewAccount, NewTransfer, NumberState,
@@ -60,10 +60,6 @@ impl LedgerPort for Backdating<'_> {
 
     fn number_states(&mut self, numbers: &[AccountNumber]) -> Result<Vec<NumberState>, PortError> {
         self.ledger.number_states(numbers)
-    }
-
-    fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {
-        self.ledger.accounts_with_code(code, limit)
     }
 
     fn lookup_transfers(&mut self, ids: &[TransferId]) -> Result<Vec<StoredTransfer>, PortError> {

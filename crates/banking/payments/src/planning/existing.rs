@@ -10,9 +10,6 @@ use crate::planning::sorter::SortedRecords;
 use crate::planning::{cancellations, history, id_prefix, reversals, rows};
 use payment_model::{LedgerPort, PaymentFile, PaymentsError, Progress, Stage};
 
-const INCOMPLETE_SEARCH: &str =
-    "your policies can hide transfers of a debtor, so the search for duplicates may be incomplete";
-
 /// Determines which rows the ledger already has, in any form. Read-only.
 pub(crate) fn find_existing_payments(
     context: &ImportContext<'_>,
@@ -20,7 +17,6 @@ pub(crate) fn find_existing_payments(
     file: &mut dyn PaymentFile,
     port: &mut dyn LedgerPort,
     progress: &mut dyn FnMut(Progress),
-    notes: &mut Vec<String>,
 ) -> Result<SortedRecords<5>, PaymentsError> {
     let mut findings = Findings::default();
     if !outline.file.issues.is_empty() {
@@ -92,9 +88,8 @@ pub(crate) fn find_existing_payments(
         Ok(())
     })?;
     if !is_history_loaded {
-        history::check_readable(context, outline, port, &mut history)?;
+        history::check_readable(context, outline, port)?;
     }
-    notes.extend(history.may_be_incomplete.then(|| INCOMPLETE_SEARCH.to_owned()));
     if is_history_loaded {
         history.comparison.finish(&context.calendar, &mut findings)?;
         let claimed = findings.take_claimed()?;

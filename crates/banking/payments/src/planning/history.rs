@@ -12,7 +12,7 @@ use crate::planning::schedule_ids::ScheduleIds;
 use ledger::{AccountId, LedgerId, TimestampNs, TransferFlags};
 use payment_model::calendar::{Day, encode_date, to_ledger_time};
 use payment_model::port::HISTORY_VALUES_MAX;
-use payment_model::{DuplicatePolicy, HistoryKey, HistoryQuery, LedgerPort, PaymentsError, StoredTransfer};
+use payment_model::{HistoryKey, HistoryQuery, LedgerPort, PaymentsError, StoredTransfer};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Above this number of debited accounts, one query for all accounts replaces the per-account queries.
@@ -24,9 +24,6 @@ pub(crate) struct History {
     pub(crate) comparison: Comparison,
     pub(crate) corrections: Corrections,
     pub(crate) schedule_ids: ScheduleIds,
-    /// Whether the caller's policies may have hidden some. That is accepted only if the mapping merely warns
-    /// about duplicates.
-    pub(crate) may_be_incomplete: bool,
 }
 
 struct HistoryReader<'a> {
@@ -41,7 +38,6 @@ pub(crate) fn check_readable(
     context: &ImportContext<'_>,
     outline: &FileOutline,
     port: &mut dyn LedgerPort,
-    history: &mut History,
 ) -> Result<(), PaymentsError> {
     for_each_group(context, outline, &mut |ledger, _, debtors| {
         let query = HistoryQuery {
@@ -49,30 +45,24 @@ pub(crate) fn check_readable(
             booked_between: TimestampNs(1)..=TimestampNs(1),
             ..HistoryQuery::ALL
         };
-        history.may_be_incomplete |= visit_debits(context, port, &query, debtors, &mut |_| ())?;
-        Ok(())
+        visit_debits(port, &query, debtors, &mut |_| ())
     })
 }
 
-/// Returns whether the caller's policies may have hidden some debits.
+/// Fails if the caller's policies could hide a debit, because that could be a duplicate.
 fn visit_debits(
-    context: &ImportContext<'_>,
     port: &mut dyn LedgerPort,
     query: &HistoryQuery,
     debtors: &[u128],
     visit: &mut dyn FnMut(StoredTransfer),
-) -> Result<bool, PaymentsError> {
+) -> Result<(), PaymentsError> {
     let complete = HistoryQuery {
         must_be_complete: true,
         ..query.clone()
     };
     match port.visit_histories(&complete, HistoryKey::Debtor, debtors, visit) {
-        Ok(()) => Ok(false),
+        Ok(()) => Ok(()),
         Err(error) if !error.is_denied => Err(error.into()),
-        Err(_) if context.mapping.duplicate_policy() == DuplicatePolicy::Warn => {
-            port.visit_histories(query, HistoryKey::Debtor, debtors, visit)?;
-            Ok(true)
-        }
         Err(error) => Err(PaymentsError::Denied(format!(
             "the debtor's history is needed to find duplicates: {error}"
         ))),
@@ -217,12 +207,11 @@ impl HistoryReader<'_> {
             ..HistoryQuery::ALL
         };
         let mut holds = Holds::new(port, debtors)?;
-        let may_be_incomplete = visit_debits(context, port, &query, debtors, &mut |stored| {
+        visit_debits(port, &query, debtors, &mut |stored| {
             if let Some(payment) = holds.add_recent(stored) {
                 self.add(&payment, false);
             }
         })?;
-        self.history.may_be_incomplete |= may_be_incomplete;
         holds.finish(port, start, to_ledger_time(calendar.now), &mut |stored| {
             self.add(&stored, false)
         })

@@ -13,8 +13,6 @@ pub struct ImportOptions {
     /// Whether to pay what release `790cf8f` rejected. That version told users to resend those payments under a
     /// new reference.
     pub retry_legacy_rejections: bool,
-    /// Whether to reject suspected duplicates even if the mapping only warns about them.
-    pub refuse_duplicates: bool,
     /// Suspected duplicates that an operator wants paid.
     pub confirmations: Vec<Confirmation>,
 }
@@ -27,7 +25,6 @@ impl ImportOptions {
             now,
             future_payments: FuturePaymentPolicy::Refuse,
             retry_legacy_rejections: false,
-            refuse_duplicates: false,
             confirmations: Vec::new(),
         }
     }

@@ -82,7 +82,7 @@ fn re_exported_payment_run_is_detected() {
         "{:?}",
         re_exported.notes
     );
-    let text = format!("{}\n[payments]\nrepeated = \"refuse\"\n", support::MAPPING);
+    let text = support::MAPPING.to_owned();
     let strict_mapping = payments::Mapping::parse(&text, "mapping.toml").expect("the mapping is valid");
     let file = payments::read_pain001(xml("M4").as_bytes(), &mut no_progress()).expect("the file parses");
     let refused = support::import_payments(&strict_mapping, &file, &mut ledger).expect("the import succeeds");

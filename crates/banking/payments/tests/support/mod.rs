@@ -5,7 +5,7 @@
 pub mod xml;
 
 use ledger::{
-    Account, AccountId, AccountReply, ActorId, Balances, Code, Command, CommandBody, DescribeLedgerResult,
+    Account, AccountId, AccountReply, ActorId, Balances, Command, CommandBody, DescribeLedgerResult,
     EventMetadata, Events, Ledger, LedgerDescription, NoArchive, Outcome, Row, RowKind, RowNumber,
     TimestampNs, Transfer, TransferId, TransferReply,
 };
@@ -227,11 +227,6 @@ impl LedgerPort for MemoryLedger {
     fn lookup_accounts(&mut self, ids: &[AccountId]) -> Result<Vec<Account>, PortError> {
         let found = ids.iter().filter_map(|id| self.state.account(*id));
         Ok(found.map(|(_, account)| *account).collect())
-    }
-
-    fn accounts_with_code(&mut self, code: Code, limit: usize) -> Result<Vec<Account>, PortError> {
-        let all = (0..self.state.accounts_len()).map(|n| *self.state.account_at(ledger::AccountNumber(n)));
-        Ok(all.filter(|account| account.code == code).take(limit).collect())
     }
 
     fn lookup_transfers(&mut self, ids: &[TransferId]) -> Result<Vec<StoredTransfer>, PortError> {

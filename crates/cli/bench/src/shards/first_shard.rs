@@ -18,8 +18,7 @@ const REQUESTS_DURATION: Duration = Duration::from_secs(10);
 const STREAM: u64 = 1 << 20;
 const IMPORT_ACCOUNTS: u64 = 1_000;
 const IMPORT_ROWS: u64 = 20_000;
-const MAPPING: &str =
-    "[bank]\nname = 'Bank'\n[[currency]]\ncode = 'EUR'\n[[own]]\nid_prefix = 'C'\ncode = 1\n";
+const MAPPING: &str = "[bank]\nname = 'Bank'\n[[currency]]\ncode = 'EUR'\n[[own]]\nid_prefix = 'C'\ncode = 1\nopened_by_payments = true\n";
 
 /// Runs `work`, which returns its number of payments, until the background work has caught up.
 async fn timed(ledger: &ShardedLedger, work: impl AsyncFnOnce() -> Result<u64>) -> Result<Value> {

@@ -35,8 +35,8 @@ const ATTEMPTS_MAX: usize = 5;
 /// Import payment files in ISO 20022 pain.001 (001.03 to 001.13) or CSV format. Repeating an import changes
 /// nothing.
 ///
-/// On a terminal, suspected duplicates stop the import before anything is booked. In a script, the mapping's
-/// payments.repeated setting decides.
+/// On a terminal, suspected duplicates stop the import before anything is booked. In a script, they are
+/// refused and the other payments are booked.
 ///
 /// Exits with 2 if any payment was refused; each file's status report (pain.002) lists them with reasons.
 /// Exits with 1 if a file could not be imported completely. Later files are still imported, unless the ledger
@@ -65,7 +65,7 @@ pub struct ImportArgs {
     /// Pay these suspected duplicates: 3,5-9@CODE or all@CODE, with the numbers and the code that --dry-run prints.
     #[arg(long, value_name = "NUMBERS@CODE")]
     confirm: Vec<Confirmation>,
-    /// Refuse suspected duplicates regardless of the mapping, and book the rest without stopping.
+    /// On a terminal too, refuse suspected duplicates and book the rest without stopping.
     #[arg(long)]
     skip_duplicates: bool,
     /// Also pay payments that release 0.1.0 refused. That release required resubmitting them under a new id,
@@ -93,7 +93,7 @@ pub enum FuturePayments {
 }
 
 impl ImportArgs {
-    fn options(&self, refuse_duplicates: bool) -> ImportOptions {
+    fn options(&self) -> ImportOptions {
         ImportOptions {
             now: Timestamp::now(),
             future_payments: match self.later {
@@ -103,7 +103,6 @@ impl ImportArgs {
                 FuturePayments::Book => FuturePaymentPolicy::Book,
             },
             retry_legacy_rejections: self.retry_refused,
-            refuse_duplicates: refuse_duplicates || self.skip_duplicates,
             confirmations: self.confirm.clone(),
         }
     }
@@ -126,7 +125,6 @@ pub fn run(args: &ImportArgs) -> Result<bool> {
             .opening_date
             .map(|day| super::period::opening_date(&args.remote, day))
             .transpose()?,
-        refuse_duplicates: is_interactive,
         piped_inputs: read_pipes(args)?,
     };
     let stops_at_suspects = is_interactive && !args.skip_duplicates;
@@ -232,7 +230,6 @@ struct Importer<'a> {
     args: &'a ImportArgs,
     mapping: &'a Mapping,
     opening_date: Option<OpeningDate>,
-    refuse_duplicates: bool,
     /// The contents of inputs that are pipes. They can be read only once, but may be planned and then imported.
     piped_inputs: HashMap<PathBuf, Vec<u8>>,
 }
@@ -305,7 +302,7 @@ impl Importer<'_> {
         };
         let mut file = file.with_context(|| refused_message(name))?;
         drop(bar);
-        let options = self.args.options(self.refuse_duplicates);
+        let options = self.args.options();
         import_payment_file(
             file.as_mut(),
             name,

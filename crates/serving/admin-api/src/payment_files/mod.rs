@@ -158,7 +158,6 @@ async fn read_upload(
     Ok(Upload {
         options: ImportOptions {
             future_payments: choice("later", later, &FUTURE_PAYMENTS)?,
-            refuse_duplicates: true,
             confirmations: confirmation.into_iter().collect(),
             ..ImportOptions::new(
                 jiff::Timestamp::UNIX_EPOCH

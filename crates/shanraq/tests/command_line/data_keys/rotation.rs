@@ -85,7 +85,7 @@ fn retries_and_repeated_imports_are_recognized_after_a_rotation() {
     let node = fixture.serve("data");
     open_accounts(&node);
     let mapping = "[bank]\nname = 'Bank'\n[[currency]]\ncode = 'EUR'\n[[own]]\niban_prefix = 'KZ??998'\ncode = 2010\n\
-        opened_by_payments = true\n[[clearing]]\naccount = 'TARGET-EUR'\ncode = 1110\n[payments]\nrepeated = 'refuse'\n";
+        opened_by_payments = true\n[[clearing]]\naccount = 'TARGET-EUR'\ncode = 1110\n";
     fs::write(fixture.path("mapping.toml"), mapping).unwrap();
     let import = |reference: &str| -> Value {
         let (file, mapping) = (fixture.path("payments.csv"), fixture.path("mapping.toml"));

@@ -2,7 +2,7 @@
 
 use super::*;
 use ledger::{
-    Account, AccountId, AccountReply, Balances, Code, CreateAccountResult, CreateTransferResult,
+    Account, AccountId, AccountReply, Balances, CreateAccountResult, CreateTransferResult,
     DescribeLedgerResult, LedgerDescription, TransferId, TransferReply,
 };
 use payments::{HistoryQuery, IdState, NewAccount, NewTransfer, PortError, StoredTransfer, demo};
@@ -41,10 +41,6 @@ impl LedgerPort for AcceptingLedger {
             ..Account::default()
         };
         Ok(ids.iter().map(account).collect())
-    }
-
-    fn accounts_with_code(&mut self, _: Code, _: usize) -> Result<Vec<Account>, PortError> {
-        Ok(Vec::new())
     }
 
     fn lookup_transfers(&mut self, _: &[TransferId]) -> Result<Vec<StoredTransfer>, PortError> {
@@ -136,7 +132,6 @@ fn run_import(args: &ImportArgs, ledger: &mut AcceptingLedger) -> Vec<Summary> {
         opening_date: None,
         args,
         mapping: &mapping,
-        refuse_duplicates: false,
         piped_inputs: HashMap::new(),
     }
     .import_all(&mut ImportTarget::Real(ledger))

@@ -88,13 +88,18 @@ pub enum ApiError {
         refused_by: Option<ledger::Control>,
         /// Whether the id is used up, so that repeating the request can never succeed.
         new_id_required: bool,
+        /// The transfer's index, if it is one of a transaction.
+        index: Option<usize>,
     },
     /// The id belongs to a transfer with other content. `result` names the first difference.
     #[error(
         "a transfer with different content is already booked under this id ({result}); this request changed \
          nothing. Look up that transfer before you pay again"
     )]
-    TransferConflict { result: &'static str },
+    TransferConflict {
+        result: &'static str,
+        index: Option<usize>,
+    },
     /// An account that the body names does not exist.
     #[error("{pointer}: the account does not exist; nothing was done")]
     UnknownAccount { pointer: String },
@@ -584,6 +589,10 @@ pub struct Problem<'a> {
     /// Whether the transfer's id is used up, so that another attempt needs a new one.
     #[serde(skip_serializing_if = "Option::is_none")]
     new_id_required: Option<bool>,
+    /// The zero-based index of the transfer that made a transaction fail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<i32>", range(min = 0))]
+    failed_transfer: Option<usize>,
     /// The number of the pending proposal that holds the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     proposal: Option<String>,
@@ -615,6 +624,7 @@ impl ApiError {
             result: None,
             refused_by: None,
             new_id_required: None,
+            failed_transfer: None,
             forbidden: None,
             proposal: None,
             retry_after_ms: self.retry_after_ms(),
@@ -638,11 +648,14 @@ impl ApiError {
                 result,
                 refused_by,
                 new_id_required,
+                index,
             } => {
+                problem.failed_transfer = *index;
                 problem.refused_by = refused_by.map(ledger::Control::name);
                 (problem.result, problem.new_id_required) = (Some(*result), Some(*new_id_required));
             }
-            Self::TransferConflict { result } => {
+            Self::TransferConflict { result, index } => {
+                problem.failed_transfer = *index;
                 (problem.result, problem.new_id_required) = (Some(*result), Some(false));
             }
             Self::TransfersNotAllowed(indexes) => problem.forbidden = Some(indexes.as_slice()),

@@ -119,8 +119,6 @@ pub(crate) struct TransactionResult {
     pub result: &'static str,
     pub id: Decimal,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub failed_transfer: Option<usize>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub hold_state: Option<String>,
     pub transfers: Vec<EventResult>,
 }

@@ -79,7 +79,11 @@ impl Bank {
         ];
         let body =
             json!({ "id": id.to_string(), "code": 1, "postings": postings, "metadata": { "payee": payee } });
-        let is_booked = self.post("/v1/transactions", &body)["transfers"][0]["result"] == "created";
+        let (status, response) = self
+            .admin
+            .request_when_available("POST", "/v1/transactions", &body);
+        assert!(status == 200 || response["code"] == "API-0030", "{response}");
+        let is_booked = response["transfers"][0]["result"] == "created";
         if is_booked {
             let stored = self.get(&format!("/v1/transactions/{id}"));
             for (leg, credit) in items(&stored["transfers"]).iter().zip([first_payee, credit]) {

@@ -1,12 +1,12 @@
 //! The demo bank's own books: its chart of accounts, capital, income and expenses. No customer's balance changes.
 
 use crate::admin_client::AdminClient;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use api_types::compliance::periods::PeriodList;
 use jiff::tz::TimeZone;
 use ledger::TimestampNs;
 use payments::Mapping;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Far above the ids that the manual tells readers to use.
 const FIRST_ID: u128 = 9_100_000_000;
@@ -80,18 +80,12 @@ pub(super) fn book(client: &AdminClient, mapping: &Mapping, opened_at: Timestamp
         if let Some(date) = date {
             body["accounting_date"] = date.into();
         }
-        let reply = client.post("/v1/transactions", &body)?;
         // A run on a later day computes a later date.
-        let is_booked = matches!(
-            reply["result"].as_str(),
-            Some("committed" | "already_committed" | "exists_with_different_user_data_32")
-        );
-        ensure!(
-            is_booked,
-            "a transaction of the demo was refused: {}",
-            reply["result"]
-        );
-        Ok(())
+        let has_other_date = |problem: &Value| problem["result"] == "exists_with_different_user_data_32";
+        match client.post("/v1/transactions", &body) {
+            Err(error) if AdminClient::problem(&error).is_some_and(has_other_date) => Ok(()),
+            result => result.map(drop).context("a transaction of the demo was refused"),
+        }
     };
     let opening_day = jiff::Timestamp::from_nanosecond(opened_at.0.into())?
         .to_zoned_datetime(TimeZone::UTC)

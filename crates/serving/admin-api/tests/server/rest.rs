@@ -233,9 +233,14 @@ async fn a_transaction_is_atomic_and_its_retry_reports_already_committed() {
         { "account_id": 2, "ledger": 7, "side": "debit", "amount": "100" },
         { "account_id": 1, "ledger": 7, "side": "credit", "amount": "101" },
     ] });
-    let response = server.post("/v1/transactions", &overdrawn.to_string()).await.ok();
+    let response = server
+        .post("/v1/transactions", &overdrawn.to_string())
+        .await
+        .problem(422);
     assert_eq!(response["result"], "exceeds_credits");
     assert_eq!(response["failed_transfer"], 1);
+    assert_eq!(response["outcome"], "nothing_done");
+    assert_eq!(response["new_id_required"], true);
     server.stop().await;
 }
 
@@ -282,10 +287,10 @@ async fn a_different_transaction_under_a_used_id_is_rejected() {
         let response = server
             .post("/v1/transactions", &transaction(other_postings))
             .await
-            .ok();
+            .problem(409);
         assert_eq!(response["result"], result, "{response}");
         assert_eq!(response["failed_transfer"], index, "{response}");
-        assert_eq!(response["transfers"][index]["result"], result, "{response}");
+        assert_eq!(response["new_id_required"], false, "{response}");
     }
     let balance = server.get("/v1/accounts/1/balance").await.ok();
     assert_eq!(balance["debits_posted"], "10", "nothing else moved");

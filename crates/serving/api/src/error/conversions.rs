@@ -25,6 +25,7 @@ impl From<AuthError> for ApiError {
             AuthError::TransfersNotAllowed(indexes) => Self::TransfersNotAllowed(indexes),
             AuthError::RefundIdUsed => Self::TransferConflict {
                 result: ledger::CreateTransferResult::ExistsWithDifferentFlags.name(),
+                index: None,
             },
             AuthError::Forbidden(reason) => Self::Forbidden(reason),
             AuthError::AccessChangeRejected(reason) => Self::AccessChangeRejected(reason),
@@ -97,6 +98,7 @@ impl From<SubmitError> for ApiError {
             },
             SubmitError::IdempotencyKeyConflict => Self::IdempotencyKeyReused,
             SubmitError::RefundRefused(refusal) => Self::TransferRefused {
+                index: None,
                 result: refusal.name(),
                 refused_by: None,
                 new_id_required: false,

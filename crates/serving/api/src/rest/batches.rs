@@ -10,7 +10,7 @@ use crate::rest::params;
 use crate::rest::reply::{RestResult, json_response, large_response, rendered_response};
 use crate::rest::requests::{self, Batch};
 use crate::rest::transactions::legs_and_text;
-use crate::rest::transfers::repeated_hold_state;
+use crate::rest::transfers::{repeated_hold_state, require_booked};
 use crate::service::call::Call;
 use crate::service::page::Kind;
 use crate::service::state::ApiState;
@@ -59,7 +59,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
             .handler(create_transfers),
         Operation::from_action(Writer, action::CREATE_TRANSACTION, "Move money between any number of accounts atomically.")
             .on_shard(RequiredShard::Any).changes_state()
-            .rest(RestBinding::new("POST", "/v1/transactions").parameters(&["IdempotencyKey"]).error_statuses(&[422]))
+            .rest(RestBinding::new("POST", "/v1/transactions").parameters(&["IdempotencyKey"]).error_statuses(&[409, 422]))
             .grpc("CreateTransaction")
             .handler(create_transaction),
         Operation::from_action(Reader, action::LOOKUP_ACCOUNTS, "Look up accounts by id, in request order; missing accounts are omitted.")
@@ -233,22 +233,21 @@ async fn create_transaction(
         .writes
         .create_transaction(call.auth_request(), parsed.head.id, &legs, &text, key.as_ref())
         .await?;
+    require_booked(&reply)?;
     let hold_state = match reply.outcome {
         TransactionOutcome::AlreadyCommitted if parsed.hold_timeout.is_some() => {
             Some(repeated_hold_state(&state, &call, &reply.transfers).await?)
         }
         _ => None,
     };
-    let (result, failed_transfer) = match reply.outcome {
-        TransactionOutcome::Committed => ("committed", None),
-        TransactionOutcome::AlreadyCommitted => ("already_committed", None),
-        TransactionOutcome::Refused { index, result } => (result.name(), Some(index)),
+    let result = match reply.outcome == TransactionOutcome::AlreadyCommitted {
+        true => "already_committed",
+        false => "committed",
     };
     let legs = reply.results.iter().zip(&reply.transfers);
     rendered_response(&views::TransactionResult {
         result,
         id: Decimal(parsed.head.id),
-        failed_transfer,
         hold_state,
         transfers: legs
             .map(|(reply, leg)| views::transfer_result(reply, Some(leg.id.0)))

@@ -82,16 +82,19 @@ fn booking_response(booking: &Booking) -> RestResult<Booking> {
 fn rejection(
     result: CreateTransferResult,
     (reply, notes): (&TransferReply, gateway::ResultNotes),
+    index: Option<usize>,
 ) -> ApiError {
     if result.is_conflict() {
         return ApiError::TransferConflict {
             result: result.name(),
+            index,
         };
     }
     ApiError::TransferRefused {
         result: reply.reason.unwrap_or(result).name(),
         refused_by: notes.refused_by,
         new_id_required: result.burns_id() || result == CreateTransferResult::IdAlreadyFailed,
+        index,
     }
 }
 
@@ -123,7 +126,7 @@ async fn put_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>
         .await?;
     let (reply, notes) = results.iter().next().ok_or(ApiError::Internal)?;
     if !is_accepted(reply) {
-        return Err(rejection(reply.result, (reply, notes)));
+        return Err(rejection(reply.result, (reply, notes), None));
     }
     let repeated = reply.result == CreateTransferResult::Exists;
     let is_scheduled = transfer.flags.contains(TransferFlags::SCHEDULED)
@@ -242,11 +245,18 @@ fn refund_response(id: u128, chain: &TransactionResult) -> RestResult<Booking> {
     response_with_amount(id, chain, Some(amounts.fold(0, u128::saturating_add)))
 }
 
+/// Turns a refused chain into the error of the transfer that failed.
+pub(super) fn require_booked(chain: &TransactionResult) -> Result<(), ApiError> {
+    let TransactionOutcome::Refused { index, result } = chain.outcome else {
+        return Ok(());
+    };
+    let reply = chain.results.iter().nth(index).ok_or(ApiError::Internal)?;
+    Err(rejection(result, reply, Some(index)))
+}
+
 fn response_with_amount(id: u128, chain: &TransactionResult, amount: Option<u128>) -> RestResult<Booking> {
-    let reply_at = |index| chain.results.iter().nth(index).ok_or(ApiError::Internal);
-    if let TransactionOutcome::Refused { index, result } = chain.outcome {
-        return Err(rejection(result, reply_at(index)?));
-    }
+    require_booked(chain)?;
+    let (first, _) = chain.results.iter().next().ok_or(ApiError::Internal)?;
     let is_hold = |leg: &Transfer| leg.flags.contains(TransferFlags::PENDING);
     let status = match &chain.transfers {
         legs if legs.iter().any(records::is_refundable) => BookingStatus::Booked,
@@ -256,7 +266,7 @@ fn response_with_amount(id: u128, chain: &TransactionResult, amount: Option<u128
     booking_response(&Booking {
         id: Decimal(id),
         status,
-        timestamp: decimal64(reply_at(0)?.0.timestamp.0),
+        timestamp: decimal64(first.timestamp.0),
         repeated: chain.outcome == TransactionOutcome::AlreadyCommitted,
         amount: amount.map(Decimal),
         hold_state: None,
@@ -309,7 +319,7 @@ async fn reverse_transfer(
             reversal.id,
             &gateway
                 .writes
-                .refund_transfer(request, original, None, &reversal)
+                .reverse_transfer(request, original, &reversal)
                 .await?,
         ),
     }

@@ -200,7 +200,11 @@ impl Controls {
             _ if status != ProposalStatus::Pending => Some(Refusal::NotPending(status).to_string()),
             Err(refusal) => Some(refusal.to_string()),
             Ok(()) if !may_approve || !shows_content => Some(UNREADABLE.to_owned()),
-            Ok(()) => None,
+            Ok(()) => {
+                // A proposal can be read and rejected while a shard is down.
+                let is_shown = self.shows_subject(request, &proposal.request.content).await;
+                matches!(is_shown, Ok(false)).then(|| UNREADABLE.to_owned())
+            }
         };
         let is_its_approver = may_approve
             && status == ProposalStatus::Approved
@@ -318,7 +322,11 @@ impl Controls {
         hash: String,
     ) -> Result<VisibleProposal, AuthError> {
         let visible = self.proposal(request, id).await?;
-        if !visible.shows_content {
+        if !visible.shows_content
+            || !self
+                .shows_subject(request, &visible.proposal.request.content)
+                .await?
+        {
             return Err(AuthError::Forbidden(UNREADABLE));
         }
         let _prepared = match &visible.proposal.request.content {

@@ -9,14 +9,16 @@ use crate::{AccountLabel, AuthError, Controls, HasAccounts as _, Payments, Reque
 use boxed_async::boxed;
 use compliance_jobs::Evidence;
 use controls_state::compliance::{
-    Compliance, ComplianceCase, ComplianceSetting, Freeze, PartialFreeze, exempt_accounts,
+    Compliance, ComplianceCase, ComplianceSetting, Freeze, LimitSubject, PartialFreeze, exempt_accounts,
 };
 use controls_state::contract::{ChangeKind, PersonalData};
+use controls_state::privacy::PrivacySetting;
 use controls_state::{Content, Difference, Operation, ProposalStatus, Setting};
 use data_encoding::BASE64;
 use ledger::{AccountId, Events, Transfer};
 use payment_view::StatedPayment;
 use serde_json::Value;
+use std::borrow::Cow;
 use std::sync::Arc;
 
 const ERASED: &str = "(erased)";
@@ -64,6 +66,52 @@ fn releases(compliance: &Compliance, is_released: impl Fn(u128, u128) -> bool) -
         .collect()
 }
 
+/// The sanctions case that a setting decides.
+fn decided_case<'a>(
+    compliance: &'a Compliance,
+    setting: &ComplianceSetting,
+) -> Option<Cow<'a, ComplianceCase>> {
+    match setting {
+        ComplianceSetting::ClearHit { case, .. } | ComplianceSetting::ReopenHit { case, .. } => {
+            compliance.case(*case)
+        }
+        _ => None,
+    }
+}
+
+/// The particular accounts whose restrictions or records a setting changes.
+fn subject_accounts(compliance: &Compliance, setting: &ComplianceSetting) -> Vec<u128> {
+    use ComplianceSetting as S;
+    match setting {
+        S::Unfreeze { account, .. }
+        | S::NarrowFreeze { account, .. }
+        | S::Overdraft { account, .. }
+        | S::ResetReconciliation(account)
+        | S::Limit {
+            subject: LimitSubject::Account(account),
+            ..
+        } => vec![*account],
+        S::UnfreezeCustomer { owner, .. } => {
+            let frozen = compliance.freezes().filter(|(_, it)| it.customer == Some(*owner));
+            frozen.map(|(id, _)| *id).collect()
+        }
+        S::ClearHit { .. } | S::ReopenHit { .. } => {
+            decided_case(compliance, setting).map_or_else(Vec::new, |it| it.subject_accounts().to_vec())
+        }
+        S::Screening(_)
+        | S::RemoveList(_)
+        | S::Limit { .. }
+        | S::Monitoring(_)
+        | S::ClosePeriod { .. }
+        | S::TimeZone(_)
+        | S::Chart(_)
+        | S::OwnersAreCustomers(_)
+        | S::DropRetained { .. }
+        | S::Accounting(_)
+        | S::Rates(_) => Vec::new(),
+    }
+}
+
 fn append(text: &mut String, lines: impl IntoIterator<Item = String>) {
     text.extend(lines.into_iter().map(|line| format!("\n{line}")));
 }
@@ -109,6 +157,31 @@ impl Controls {
         Ok(is_mapping.then(|| self.reads.write_result_filter(request.caller).shows_all_totals()))
     }
 
+    /// Whether the caller may read the accounts that a proposed setting is about. An approver must.
+    #[boxed]
+    pub(crate) async fn shows_subject(
+        &self,
+        request: Request<'_>,
+        content: &Content,
+    ) -> Result<bool, AuthError> {
+        let controls = self.node.controls();
+        let compliance = controls.compliance();
+        let accounts = match content {
+            Content::Setting(Setting::Compliance(setting)) => {
+                let is_about_payment =
+                    decided_case(compliance, setting).is_some_and(|it| it.hit_holders().next().is_none());
+                if is_about_payment && !self.reads.write_result_filter(request.caller).shows_all_records() {
+                    return Ok(false);
+                }
+                subject_accounts(compliance, setting)
+            }
+            Content::Setting(Setting::Privacy(PrivacySetting::Erase { accounts, .. })) => accounts.clone(),
+            _ => return Ok(true),
+        };
+        let accounts = Vec::from_iter(accounts.into_iter().map(AccountId));
+        self.reads.shows_accounts(request, &accounts).await
+    }
+
     /// The differences of a proposal whose content the caller may read. While it is pending, they include what it would do
     /// to the current state.
     #[boxed]
@@ -144,7 +217,10 @@ impl Controls {
             (Content::Setting(Setting::Compliance(setting)), Some(difference))
                 if is_pending && takes_part =>
             {
-                self.add_compliance_effects(request, setting, difference).await?;
+                let is_shown = self
+                    .shows_subject(request, &visible.proposal.request.content)
+                    .await?;
+                self.add_compliance_effects(setting, is_shown, difference).await?;
             }
             (Content::Transfers { events, is_refund }, _) if is_pending => {
                 // A proposal can be read and rejected while a shard is down.
@@ -164,8 +240,8 @@ impl Controls {
 
     async fn add_compliance_effects(
         &self,
-        request: Request<'_>,
         setting: &ComplianceSetting,
+        is_shown: bool,
         Difference { before, after, .. }: &mut Difference,
     ) -> Result<(), AuthError> {
         let controls = self.node.controls();
@@ -174,10 +250,6 @@ impl Controls {
             setting
             && let Some(case) = compliance.case(*case)
         {
-            let accounts = case.subject_accounts().map(AccountId);
-            let is_shown = self.reads.shows_accounts(request, &accounts).await?
-                && (case.hit_holders().next().is_some()
-                    || self.reads.write_result_filter(request.caller).shows_all_records());
             match is_shown {
                 true => append(after, self.describe_hit(&case, note.as_deref())?),
                 false => append(after, ["your policies hide the name and the reason".to_owned()]),
@@ -186,7 +258,7 @@ impl Controls {
         if let ComplianceSetting::DropRetained { source, .. } = setting {
             append(before, self.compliance.retained_names(source).await?);
         }
-        if !self.reads.write_result_filter(request.caller).shows_all_totals() {
+        if !is_shown {
             return Ok(());
         }
         match setting {

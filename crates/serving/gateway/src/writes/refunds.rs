@@ -130,6 +130,47 @@ impl Writes {
         self.refund_legs(request, legs, portion, refund).await
     }
 
+    /// Reverses one transfer, unless it is a leg of an exchange, whose customer would keep both currencies.
+    #[boxed]
+    pub async fn reverse_transfer(
+        &self,
+        request: Request<'_>,
+        original: TransferId,
+        reversal: &FollowUp,
+    ) -> Result<TransactionResult, AuthError> {
+        if self.is_leg_of_exchange(request, original).await? {
+            // A repeat gets the result of its first attempt.
+            let own = [reversal.id, self.leg_id(reversal.id, 0)].map(TransferId);
+            let records = self.transfer_records(request.deadline, &own).await?;
+            if records.iter().all(|it| *it == TransferRecord::Unused) {
+                return Err(AuthError::invalid_field(
+                    "/whole_transaction",
+                    "must be true, because the transfer is one leg of a transaction in several ledgers; \
+                     to return only this leg, refund it",
+                ));
+            }
+        }
+        self.refund_transfer(request, original, None, reversal).await
+    }
+
+    /// Whether a transfer that the caller may read is linked to one of another ledger, even to a hidden one.
+    async fn is_leg_of_exchange(&self, request: Request<'_>, id: TransferId) -> Result<bool, AuthError> {
+        let ids = self.await_read(request.deadline, self.node.chain(id)).await?;
+        if ids.len() < 2 {
+            return Ok(false);
+        }
+        let records = self.transfer_records(request.deadline, &ids).await?;
+        let ledgers = HashSet::<_>::from_iter(records.iter().filter_map(|record| match record {
+            TransferRecord::Applied(leg, _) => Some(leg.ledger),
+            _ => None,
+        }));
+        if ledgers.len() < 2 {
+            return Ok(false);
+        }
+        let visible = self.reads.lookup_transfers(as_lookup(request), vec![id]).await?;
+        Ok(!visible.items.is_empty())
+    }
+
     /// Reverses the whole linked chain of a transfer, as a transaction. A lone transfer is reversed by a transfer.
     #[boxed]
     pub async fn reverse_chain(

@@ -58,7 +58,7 @@ pub const RULES_VERSION_FIRST: u32 = 1;
 
 /// The latest rules version. Every block records the active version, so old blocks replay under the old
 /// rules.
-pub const RULES_VERSION: u32 = 10;
+pub const RULES_VERSION: u32 = 11;
 
 /// The rules version that adds scheduled transfers and records why an id failed.
 pub const SCHEDULED_SINCE: u32 = 2;

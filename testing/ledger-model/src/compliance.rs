@@ -184,7 +184,13 @@ impl ControlGenerator {
         let controls = &model.controls;
         let (account, reason) = (self.random.random_range(1..=12), "a test".to_owned());
         let setting = match self.random.random_range(0..128) {
-            0..2 => return Some(Action::Compliance(ComplianceAction::Freeze { account, reason })),
+            0..2 => {
+                return Some(Action::Compliance(ComplianceAction::Freeze {
+                    account,
+                    reason,
+                    is_added: false,
+                }));
+            }
             2..6 => ComplianceSetting::Unfreeze {
                 account: *controls.frozen.first()?,
                 reason,

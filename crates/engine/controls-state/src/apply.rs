@@ -1,8 +1,8 @@
 //! Applies commands that have passed [`Controls::refusal`].
 
 use crate::compliance::{
-    ComplianceAction, ComplianceSetting, Stamp, customer_freeze_item, freeze_item, overdraft_item,
-    removal_item,
+    CaseStep, ComplianceAction, ComplianceSetting, Stamp, case_status_item, customer_freeze_item,
+    freeze_item, overdraft_item, removal_item,
 };
 use crate::content::ExternalValue;
 use crate::privacy::PrivacyAction;
@@ -161,7 +161,7 @@ impl Controls {
     }
 
     /// An approver must not undo a restriction that the maker did not know: the newest cause of a freeze, a lower overdraft
-    /// limit, or the names of another edition.
+    /// limit, an escalation, or the names of another edition.
     pub(crate) fn outdate_relaxing(&mut self, now: TimestampNs, action: &ComplianceAction) {
         match action {
             ComplianceAction::LowerOverdraft { account, .. } => {
@@ -176,7 +176,13 @@ impl Controls {
             ComplianceAction::FreezeCustomer { owner, .. } => {
                 self.outdate_proposals(now, &customer_freeze_item(*owner))
             }
-            ComplianceAction::ConfirmHit { customers, .. } => {
+            ComplianceAction::UpdateCase {
+                case,
+                step: CaseStep::Escalate | CaseStep::Confirm,
+                ..
+            } => self.outdate_proposals(now, &case_status_item(*case)),
+            ComplianceAction::ConfirmHit { case, customers, .. } => {
+                self.outdate_proposals(now, &case_status_item(*case));
                 for owner in customers {
                     self.outdate_proposals(now, &customer_freeze_item(*owner));
                 }

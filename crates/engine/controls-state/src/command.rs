@@ -189,6 +189,10 @@ impl Command {
     #[must_use]
     pub fn first_rules_version(&self) -> u32 {
         match &self.action {
+            Action::Compliance(
+                ComplianceAction::Freeze { is_added: true, .. }
+                | ComplianceAction::FreezeCustomer { is_added: true, .. },
+            ) => crate::FAIL_CLOSED_SINCE,
             Action::Compliance(ComplianceAction::FreezeCustomer { .. }) => ledger::PARTIES_SINCE,
             Action::Compliance(ComplianceAction::LowerOverdraft { .. }) => ledger::OVERDRAFTS_SINCE,
             Action::Compliance(ComplianceAction::ConfirmHit { customers, .. }) if !customers.is_empty() => {

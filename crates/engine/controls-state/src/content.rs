@@ -144,6 +144,10 @@ impl Setting {
             }
             Self::Audit { settings, .. } if settings.suspends() => crate::suspensions::SUSPENSIONS_SINCE,
             Self::Approval(_) | Self::Audit { .. } => ledger::CONTROLS_SINCE,
+            Self::Compliance(
+                ComplianceSetting::ClearHit { status: Some(_), .. }
+                | ComplianceSetting::UnfreezeCustomer { order: Some(_), .. },
+            ) => crate::FAIL_CLOSED_SINCE,
             Self::Compliance(setting) if setting.needs_accounting_rules() => {
                 crate::compliance::ACCOUNTING_SINCE
             }
@@ -196,13 +200,20 @@ impl Content {
     }
 
     /// What it relies on without changing it.
-    pub(crate) fn premises(&self) -> &'static [&'static str] {
-        use crate::compliance::{CHART_ITEM, RATES_ITEM, SETTINGS_ITEM, TIME_ZONE_ITEM};
+    pub(crate) fn premises(&self) -> Vec<String> {
+        use crate::compliance::{CHART_ITEM, RATES_ITEM, SETTINGS_ITEM, TIME_ZONE_ITEM, case_status_item};
         match self {
             Self::Setting(Setting::Compliance(ComplianceSetting::ClosePeriod { days: Some(_), .. })) => {
-                &[CHART_ITEM, RATES_ITEM, SETTINGS_ITEM, TIME_ZONE_ITEM]
+                [CHART_ITEM, RATES_ITEM, SETTINGS_ITEM, TIME_ZONE_ITEM]
+                    .map(str::to_owned)
+                    .into()
             }
-            _ => &[],
+            Self::Setting(Setting::Compliance(ComplianceSetting::ClearHit {
+                case,
+                status: Some(_),
+                ..
+            })) => vec![case_status_item(*case)],
+            _ => Vec::new(),
         }
     }
 

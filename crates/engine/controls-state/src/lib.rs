@@ -58,6 +58,9 @@ pub const APPROVER: &str = "approver";
 /// The first rules version with a time zone.
 pub const TIME_ZONE_SINCE: u32 = 9;
 
+/// The rules version from which every freeze is an order of its own, and a clearance depends on its case's status.
+pub const FAIL_CLOSED_SINCE: u32 = 11;
+
 const SECOND_NS: u64 = 1_000_000_000;
 /// The period of daily totals.
 pub const DAY_NS: u64 = 86_400 * SECOND_NS;

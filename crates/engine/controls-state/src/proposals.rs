@@ -277,7 +277,7 @@ impl Controls {
         };
         dependencies.extend([POLICIES_ITEM, own_item].map(str::to_owned));
         dependencies.extend(access.actor(ActorId(maker.into())).map(|it| user_item(&it.name)));
-        dependencies.extend(request.content.premises().iter().copied().map(str::to_owned));
+        dependencies.extend(request.content.premises());
         dependencies.extend(request.api_key.as_deref().map(key_item));
         if let Content::Access(changes) = &request.content {
             dependencies.extend(changes.iter().filter_map(Change::user_name).map(user_item));

@@ -39,6 +39,7 @@ async fn a_freeze_outdates_a_request_that_relies_on_its_absence() {
         [ComplianceAction::Freeze {
             account: 7,
             reason: "court order".to_owned(),
+            is_added: false,
         }],
     )
     .await;

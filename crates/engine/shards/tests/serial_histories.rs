@@ -189,7 +189,11 @@ impl History {
         let (account, reason) = (u128::from(self.generator.random_below(3) + 1), String::new());
         let is_frozen = self.generator.random_below(8) == 0;
         self.model.controls.apply(&match is_frozen {
-            true => Action::Compliance(ComplianceAction::Freeze { account, reason }),
+            true => Action::Compliance(ComplianceAction::Freeze {
+                account,
+                reason,
+                is_added: false,
+            }),
             false => Action::Set(Setting::Compliance(ComplianceSetting::Unfreeze {
                 account,
                 reason,

@@ -46,7 +46,7 @@ pub const STEPS: &[Step] = steps! {
     open_account: 3, pay: 8, pay_through_grpc: 1, pay_with_key: 3, pay_two: 3, pay_with_approval: 2, sweep: 1, refund: 3,
     hold: 4, let_hold_expire: 1, schedule: 3, schedule_and_cancel: 2, upload_payment_file: 1,
     freeze: 3, unfreeze: 2, list_name: 1, confirm_hit: 1, replace_teller: 2, disable_teller: 1, lower_approval_limit: 1,
-    clear_and_revoke: 1, begin_review: 3, decide_review: 3, freeze_amount: 1,
+    clear_and_revoke: 1, begin_review: 3, decide_review: 3, freeze_amount: 1, freeze_twice: 1,
     lower_account_limit: 1, forbid_code: 1, reject_payment: 2, erase_customer: 2, hold_customer: 1, rotate_secret: 1,
     erase_payee_of_suspect: 1,
     add_and_remove_webhook: 1, change_screening: 1, change_privacy: 1, change_staff: 1, keep_the_books: 1,

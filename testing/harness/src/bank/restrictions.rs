@@ -18,6 +18,24 @@ impl Bank {
         self.freeze_account(account);
     }
 
+    /// Two courts freeze an account, and the second one lifts its order.
+    pub fn freeze_twice(&mut self) {
+        let account = self.any_payment().debit;
+        self.freeze_account(account);
+        self.mark();
+        let path = format!("/v1/accounts/{account}");
+        let frozen = self.post(&format!("{path}/freeze"), &json!({ "reason": "second court" }));
+        let second = items(&frozen["orders"])
+            .iter()
+            .rfind(|it| it["reason"] == "second court")
+            .unwrap();
+        self.change(
+            "POST",
+            &format!("{path}/unfreeze"),
+            &json!({ "reason": "lifted", "order": second["order"] }),
+        );
+    }
+
     pub fn freeze_amount(&mut self) {
         let credit = self.new_id();
         self.create_account(credit, &[]);

@@ -4,6 +4,7 @@ use crate::output;
 use anyhow::Result;
 use api_types::compliance::customers::{Customer, CustomerSettings, FrozenCustomerList};
 use api_types::compliance::freezes::ChangeFreeze;
+use api_types::values::Uint64;
 use clap::{Args, Subcommand};
 use cli_client::admin_client::AdminClient;
 use cli_client::grpc::RemoteArgs;
@@ -32,7 +33,13 @@ enum Action {
     /// Freeze all of a customer's accounts, including those that are opened later.
     Freeze(FreezeArgs),
     /// End a customer's freeze. An account with a freeze of its own stays frozen.
-    Unfreeze(FreezeArgs),
+    Unfreeze {
+        #[command(flatten)]
+        freeze: FreezeArgs,
+        /// Lift only this order, as `shanraq compliance customer frozen` lists it. Default: all orders.
+        #[arg(long)]
+        order: Option<u64>,
+    },
     /// List the frozen customers.
     Frozen,
     /// Show whether confirmed hits and monitoring cover all accounts of an owner.
@@ -56,15 +63,18 @@ struct FreezeArgs {
 /// Runs the command.
 pub fn run(args: &CustomerArgs) -> Result<()> {
     let client = AdminClient::new(&args.remote)?;
-    let change_freeze = |verb: &str, FreezeArgs { owner, reason }: &FreezeArgs| {
-        let body = ChangeFreeze::total(reason.as_str().into());
+    let change_freeze = |verb: &str, FreezeArgs { owner, reason }: &FreezeArgs, order: Option<u64>| {
+        let body = ChangeFreeze {
+            order: order.map(Uint64),
+            ..ChangeFreeze::total(reason.as_str().into())
+        };
         client.post_as::<Customer>(&format!("/v1/customers/{owner}/{verb}"), &body)
     };
     let set = |enabled| client.put_as::<CustomerSettings>(SETTINGS_PATH, &CustomerSettings { enabled });
     let rows = match &args.action {
         Action::Show { owner } => json!([client.get_as::<Customer>(&format!("/v1/customers/{owner}"))?.json]),
-        Action::Freeze(freeze) => json!([change_freeze("freeze", freeze)?.json]),
-        Action::Unfreeze(freeze) => json!([change_freeze("unfreeze", freeze)?.json]),
+        Action::Freeze(freeze) => json!([change_freeze("freeze", freeze, None)?.json]),
+        Action::Unfreeze { freeze, order } => json!([change_freeze("unfreeze", freeze, *order)?.json]),
         Action::Frozen => client
             .get_all::<FrozenCustomerList>("/v1/freezes/customers")?
             .json_items()

@@ -182,6 +182,7 @@ mod tests {
             Action::Compliance(ComplianceAction::Freeze {
                 account,
                 reason: String::new(),
+                is_added: false,
             })
         };
         let erase = PrivacySetting::Erase {

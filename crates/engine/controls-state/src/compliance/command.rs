@@ -1,7 +1,7 @@
 //! The compliance commands. The journal stores them as JSON, so field names and order are part of the disk format.
 
 use super::{
-    AccountingSettings, Calendar, Caps, CaseStep, ChartEntry, ClosedDays, ExchangeRate, Finding,
+    AccountingSettings, Calendar, Caps, CaseStatus, CaseStep, ChartEntry, ClosedDays, ExchangeRate, Finding,
     LimitSubject, ListSummary, ScreeningSettings,
 };
 use serde::{Deserialize, Serialize};
@@ -58,6 +58,9 @@ pub enum ComplianceAction {
         account: u128,
         /// Why.
         reason: String,
+        /// Whether earlier orders stay. Before [`crate::FAIL_CLOSED_SINCE`], an order replaces the previous one.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_added: bool,
     },
     /// Completes a closed period with the trial balance in the command's attachment.
     RecordTrialBalance {
@@ -95,6 +98,9 @@ pub enum ComplianceAction {
         owner: u128,
         /// Why.
         reason: String,
+        /// As in [`Self::Freeze`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_added: bool,
     },
     /// Names the bank's zone before it changes for the first time; see [`super::FirstZone`].
     KeepTimeZone(String),
@@ -133,6 +139,9 @@ pub enum ComplianceSetting {
         case: u64,
         /// The encrypted reason, in Base64.
         note: Option<String>,
+        /// The status that its maker saw. Absent before [`crate::FAIL_CLOSED_SINCE`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        status: Option<CaseStatus>,
     },
     /// Withdraws the confirmation of a sanctions case, so that it can be decided again.
     ReopenHit {
@@ -175,6 +184,9 @@ pub enum ComplianceSetting {
         owner: u128,
         /// Why.
         reason: String,
+        /// The time of the one order that is lifted. `None` lifts all causes.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        order: Option<u64>,
     },
     /// Sets whether the accounts of one owner are one customer. It ends no freeze.
     OwnersAreCustomers(bool),

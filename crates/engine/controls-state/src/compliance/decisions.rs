@@ -322,6 +322,7 @@ mod tests {
             let clear = ComplianceSetting::ClearHit {
                 case: open(&mut state, key, accounts),
                 note: None,
+                status: None,
             };
             let expected = is_covered.then_some(ComplianceRefusal::ConfirmedByCase(case));
             assert_eq!(state.check_setting(3, &clear).err(), expected, "{key}");

@@ -15,10 +15,10 @@ mod clearance_table;
 mod command;
 mod customers;
 mod decisions;
+mod freeze_orders;
 mod guard;
 mod limits;
 mod overdrafts;
-mod partial_freezes;
 mod refusal;
 mod settings;
 
@@ -37,13 +37,13 @@ pub use cases::{
 pub use command::{ComplianceAction, ComplianceSetting};
 pub(crate) use customers::customer_freeze_item;
 pub use decisions::{AccountPair, Confirmation, DECISIONS_SINCE, HitKey, Revocation};
+pub use freeze_orders::PartialFreeze;
 pub use guard::{Sides, Usage};
 pub use limits::{Caps, Counter, Counters, LimitSubject};
 pub use overdrafts::Overdraft;
 pub(crate) use overdrafts::overdraft_item;
-pub use partial_freezes::PartialFreeze;
 pub use refusal::ComplianceRefusal;
-pub(crate) use settings::{freeze_item, removal_item};
+pub(crate) use settings::{case_status_item, freeze_item, removal_item};
 
 use rpds::RedBlackTreeMapSync as Map;
 use serde::{Deserialize, Serialize};
@@ -193,8 +193,9 @@ pub struct Stamp {
 pub struct Freeze {
     /// When the freeze began, in nanoseconds since the epoch.
     pub since: u64,
-    /// A person's order, and its reason.
-    pub order: Option<(Stamp, String)>,
+    /// The orders that stop all transfers, each with its reason.
+    #[serde(default, rename = "order", with = "freeze_orders::one_or_many")]
+    pub total: Vec<(Stamp, String)>,
     /// The cases in which the account's holder is a hit.
     pub cases: BTreeSet<u64>,
     /// The frozen customer to whom the account belongs.
@@ -219,7 +220,7 @@ impl Freeze {
 
     /// Removes the causes that concern this account or customer alone.
     fn lift(&mut self) {
-        self.order = None;
+        self.total.clear();
         self.cases.clear();
         self.partial.clear();
     }
@@ -337,10 +338,12 @@ impl Compliance {
                 self.decide(*case, CaseEvent { stamp, step, note });
             }
             ComplianceAction::RevokeClearance { case, reason } => self.revoke_clearance(*case, stamp, reason),
-            ComplianceAction::Freeze { account, reason } => {
-                self.edit_freeze(now, *account, |freeze| {
-                    freeze.order = Some((stamp, reason.clone()))
-                });
+            ComplianceAction::Freeze {
+                account,
+                reason,
+                is_added,
+            } => {
+                self.edit_freeze(now, *account, |freeze| freeze.order_all(stamp, reason, *is_added));
             }
             ComplianceAction::FreezePartly {
                 account,
@@ -362,8 +365,12 @@ impl Compliance {
                     list.checked_at = Some(now);
                 }
             }
-            ComplianceAction::FreezeCustomer { owner, reason } => {
-                self.edit_customer_freeze(now, *owner, |freeze| freeze.order = Some((stamp, reason.clone())));
+            ComplianceAction::FreezeCustomer {
+                owner,
+                reason,
+                is_added,
+            } => {
+                self.edit_customer_freeze(now, *owner, |freeze| freeze.order_all(stamp, reason, *is_added));
             }
             ComplianceAction::KeepTimeZone(name) => {
                 let (name, until) = (name.clone(), now);

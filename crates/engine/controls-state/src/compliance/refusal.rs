@@ -97,10 +97,12 @@ impl Compliance {
                 Refusal::Outdated,
             ),
             ComplianceAction::FreezePartly { account, .. } => self.check_partial_freeze(*account),
+            ComplianceAction::Freeze { account, .. } => Self::check_total_freeze(self.freeze(*account)),
+            ComplianceAction::FreezeCustomer { owner, .. } => {
+                Self::check_total_freeze(self.customer_freeze(*owner))
+            }
             ComplianceAction::FinishRescreen { .. }
             | ComplianceAction::CheckList(_)
-            | ComplianceAction::Freeze { .. }
-            | ComplianceAction::FreezeCustomer { .. }
             | ComplianceAction::KeepTimeZone(_)
             | ComplianceAction::LowerOverdraft { .. }
             | ComplianceAction::MappingTimeZone(_) => Ok(()),
@@ -220,8 +222,10 @@ impl Compliance {
                 self.limits.contains_key(&(*ledger, *subject)),
                 Refusal::NoSuchLimit,
             ),
-            ComplianceSetting::ClearHit { case, .. } => {
-                let confirming = self.confirming_cases(self.require_open(*case)?);
+            ComplianceSetting::ClearHit { case, status, .. } => {
+                let case = self.require_open(*case)?;
+                require(status.is_none_or(|it| it == case.status), Refusal::Outdated)?;
+                let confirming = self.confirming_cases(case);
                 match confirming.first() {
                     Some(Some(id)) if !confirming.contains(&None) => Err(Refusal::ConfirmedByCase(*id)),
                     _ => Ok(()),
@@ -232,6 +236,14 @@ impl Compliance {
                 require(case.confirmation().is_some(), Refusal::NoConfirmedHit)
             }
             ComplianceSetting::Unfreeze { account, .. } => self.check_unfreeze(self.freeze(*account)),
+            ComplianceSetting::UnfreezeCustomer {
+                owner,
+                order: Some(at),
+                ..
+            } => {
+                let order = self.customer_freeze(*owner).and_then(|it| it.order_at(*at));
+                require(order.is_some(), Refusal::NoSuchOrder)
+            }
             ComplianceSetting::UnfreezeCustomer { owner, .. } => {
                 self.check_unfreeze(self.customer_freeze(*owner))
             }
@@ -266,8 +278,8 @@ impl fmt::Display for ComplianceRefusal {
             }
             Self::NoSuchList => "no list from this source is in force",
             Self::CountryRulesNeedList => "country rules need a sanctions list in force; import a list, or remove the rules",
-            Self::TooManyOrders => "an account has at most 100 partial freezes",
-            Self::NoSuchOrder => "order: the account has no such freeze; see `shanraq account frozen`",
+            Self::TooManyOrders => "an account or a customer has at most 100 full freezes, and an account at most 100 partial ones",
+            Self::NoSuchOrder => "order: there is no such freeze; see `shanraq account frozen` or `shanraq compliance customer frozen`",
             Self::NotNarrower => "amount: must be less than the order freezes; add an order to freeze more",
             Self::RateIsFixed => "day: a close has fixed the rates of this day",
             Self::TooManyRates => "at most 400,000 exchange rates can be stored",

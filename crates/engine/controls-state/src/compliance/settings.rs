@@ -1,14 +1,18 @@
 //! Applies the changes that may need a second person, and describes them for the approver.
 
 use super::{
-    CaseEvent, CaseStep, Compliance, ComplianceSetting, CountryAction, Freeze, LimitSubject, Period,
-    ScreeningSettings, Stamp, accounting, customer_freeze_item, overdraft_item,
+    CaseEvent, CaseStatus, CaseStep, Compliance, ComplianceSetting, CountryAction, Freeze, LimitSubject,
+    Period, ScreeningSettings, Stamp, accounting, customer_freeze_item, overdraft_item,
 };
 use access_state::Access;
 use ledger::ActorId;
 
 pub(crate) fn freeze_item(account: u128) -> String {
     format!("freeze of account {account}")
+}
+
+pub(crate) fn case_status_item(case: u64) -> String {
+    format!("status of sanctions case {case}")
 }
 
 pub(crate) fn removal_item(source: &str) -> String {
@@ -79,7 +83,7 @@ impl Compliance {
                 }
                 self.account_revision += 1;
             }
-            ComplianceSetting::ClearHit { case, note } => {
+            ComplianceSetting::ClearHit { case, note, .. } => {
                 let (stamp, step, note) = (Stamp { by: actor, at: now }, CaseStep::Clear, note.clone());
                 self.decide(*case, CaseEvent { stamp, step, note });
             }
@@ -90,8 +94,11 @@ impl Compliance {
             ComplianceSetting::Unfreeze { account, .. } => {
                 self.edit_freeze(now, *account, Freeze::lift);
             }
-            ComplianceSetting::UnfreezeCustomer { owner, .. } => {
-                self.edit_customer_freeze(now, *owner, Freeze::lift)
+            ComplianceSetting::UnfreezeCustomer { owner, order, .. } => {
+                self.edit_customer_freeze(now, *owner, |freeze| match order {
+                    Some(at) => freeze.narrow(*at, 0),
+                    None => freeze.lift(),
+                });
             }
             ComplianceSetting::OwnersAreCustomers(is_on) => self.customers.setting = Some(*is_on),
             ComplianceSetting::TimeZone(calendar) => {
@@ -172,7 +179,7 @@ impl Compliance {
                 let after = format!("{}{}", text(caps.as_ref()), zone.unwrap_or_default());
                 (text(self.limits.get(&(*ledger, *subject))), after)
             }
-            ComplianceSetting::ClearHit { case, .. } => {
+            ComplianceSetting::ClearHit { case, status, .. } => {
                 let related = self.case(*case).map(|it| self.confirmations_related_to(&it));
                 let mut lines = vec!["cleared as a false hit".to_owned()];
                 lines.extend(
@@ -181,7 +188,11 @@ impl Compliance {
                         .flatten()
                         .map(|it| format!("case {} confirmed the same name or list entry", it.case)),
                 );
-                ("open".to_owned(), lines.join("\n"))
+                let before = match status {
+                    Some(CaseStatus::Escalated) => "escalated",
+                    _ => "open",
+                };
+                (before.to_owned(), lines.join("\n"))
             }
             ComplianceSetting::ReopenHit { .. } => ("confirmed as a true hit".to_owned(), "open".to_owned()),
             ComplianceSetting::OwnersAreCustomers(is_on) => {
@@ -191,6 +202,14 @@ impl Compliance {
                 };
                 (text(!*is_on).to_owned(), text(*is_on).to_owned())
             }
+            ComplianceSetting::UnfreezeCustomer {
+                order: Some(at),
+                reason,
+                ..
+            } => (
+                format!("order {at} freezes all transfers"),
+                format!("order {at} is lifted: {reason}"),
+            ),
             ComplianceSetting::Unfreeze { reason, .. }
             | ComplianceSetting::UnfreezeCustomer { reason, .. } => {
                 ("frozen".to_owned(), format!("not frozen: {reason}"))

@@ -177,6 +177,7 @@ mod tests {
         let freeze = ComplianceAction::Freeze {
             account: 4,
             reason: "order".to_owned(),
+            is_added: false,
         };
         compliance.apply(3, 1, 0, &freeze);
         assert_eq!(

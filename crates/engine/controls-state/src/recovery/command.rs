@@ -60,6 +60,8 @@ pub enum Restriction {
         account: u128,
         ordered: Stamp,
         reason: String,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_added: bool,
     },
     /// The list itself is the command's attachment.
     List {
@@ -89,6 +91,8 @@ pub enum Restriction {
         owner: u128,
         ordered: Stamp,
         reason: String,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_added: bool,
     },
     Period(Box<CarriedPeriod>),
     Overdraft {
@@ -100,6 +104,9 @@ pub enum Restriction {
 impl Restriction {
     pub(crate) fn first_rules_version(&self) -> u32 {
         match self {
+            Self::Freeze { is_added: true, .. } | Self::CustomerFreeze { is_added: true, .. } => {
+                crate::FAIL_CLOSED_SINCE
+            }
             Self::Review(_) | Self::PartialFreeze { .. } => crate::REVIEWS_SINCE,
             Self::Rejection(proposal) if !proposal.request.wait.is_disclosed() => crate::REVIEWS_SINCE,
             Self::List { list, .. } if list.checked_at.is_some() || list.summary.retained.is_some() => {

@@ -277,11 +277,13 @@ impl Controls {
                 account,
                 ordered,
                 reason,
+                is_added,
             } => {
                 self.outdate_proposals(now, &crate::compliance::freeze_item(*account));
                 let freeze = ComplianceAction::Freeze {
                     account: *account,
                     reason: reason.clone(),
+                    is_added: *is_added,
                 };
                 self.compliance.apply(ordered.at, ordered.by, last_case, &freeze);
             }
@@ -289,10 +291,12 @@ impl Controls {
                 owner,
                 ordered,
                 reason,
+                is_added,
             } => {
                 let freeze = ComplianceAction::FreezeCustomer {
                     owner: *owner,
                     reason: reason.clone(),
+                    is_added: *is_added,
                 };
                 self.outdate_relaxing(now, &freeze);
                 self.compliance.apply(ordered.at, ordered.by, last_case, &freeze);

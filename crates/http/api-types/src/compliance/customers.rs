@@ -1,5 +1,6 @@
 //! Customers: the owners of accounts.
 
+use super::freezes::FreezeOrder;
 use crate::values::{Decimal, Uint64};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -26,7 +27,7 @@ pub struct Customer {
     /// When the freeze began, in nanoseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Uint64>,
-    /// The user who ordered the freeze.
+    /// The user who gave the latest order to freeze all transfers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ordered_by: Option<String>,
     /// Their reason.
@@ -34,6 +35,9 @@ pub struct Customer {
     pub reason: Option<String>,
     /// The cases that confirmed the customer as a sanctions hit.
     pub cases: Vec<Uint64>,
+    /// Every order in force.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub orders: Vec<FreezeOrder>,
 }
 
 /// The frozen customers.

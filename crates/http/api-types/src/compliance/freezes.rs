@@ -24,7 +24,7 @@ pub struct AccountFreeze {
     /// When the freeze began, in nanoseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Uint64>,
-    /// The user who ordered the freeze.
+    /// The user who gave the latest order to freeze all transfers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ordered_by: Option<String>,
     /// Their reason.
@@ -40,7 +40,7 @@ pub struct AccountFreeze {
     pub orders: Vec<FreezeOrder>,
 }
 
-/// One order to freeze an account.
+/// One order to freeze an account or a customer.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct FreezeOrder {
     /// Its id, which is its time in nanoseconds since 1970.
@@ -69,7 +69,7 @@ pub struct ChangeFreeze {
     /// Freezes this much of an account's available balance, on top of other orders. With `order`, the amount that stays frozen.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub amount: Option<MinorUnits>,
-    /// Unfreezes only this order of an account.
+    /// Lifts only this order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<Uint64>,
 }

@@ -60,7 +60,7 @@ fn customer_view(
     freeze: Option<&Freeze>,
     accounts: Option<Vec<u128>>,
 ) -> Customer {
-    let order = freeze.and_then(|it| it.order.as_ref());
+    let order = freeze.and_then(|it| it.total.last());
     Customer {
         owner: Decimal(owner),
         incomplete: accounts
@@ -73,6 +73,9 @@ fn customer_view(
             .map(Decimal)
             .collect(),
         frozen: freeze.is_some(),
+        orders: freeze
+            .map(|it| super::freezes::orders(access, it))
+            .unwrap_or_default(),
         since: freeze.map(|it| Uint64(it.since)),
         ordered_by: order.and_then(|(stamp, _)| user_name(access, stamp.by)),
         reason: order.map(|(_, reason)| reason.clone()),
@@ -197,7 +200,7 @@ fn reason_of(change: ChangeFreeze) -> Result<String, ApiError> {
     match change.partial_field() {
         Some(field) => Err(crate::shared::invalid_field(
             field,
-            "is only for the freeze of one account",
+            "is not for this change of a customer's freeze",
         )),
         None => Ok(change.reason.0),
     }
@@ -215,11 +218,13 @@ async fn freeze(state: ApiState, call: Call, mut input: Input<ChangeFreeze>) -> 
 }
 
 async fn unfreeze(state: ApiState, call: Call, mut input: Input<ChangeFreeze>) -> RestResult<Customer> {
-    let reason = reason_of(input.read(&state, &call).await?.parse()?)?;
+    let mut change: ChangeFreeze = input.read(&state, &call).await?.parse()?;
+    let order = change.order.take().map(|it| it.0);
+    let reason = reason_of(change)?;
     let customer = existing_customer(&state, &call, &input.path_value).await?;
     let owner = customer.owner.0;
-    if customer.frozen {
-        let setting = ComplianceSetting::UnfreezeCustomer { owner, reason };
+    if customer.frozen || order.is_some() {
+        let setting = ComplianceSetting::UnfreezeCustomer { owner, reason, order };
         state
             .gateway
             .controls

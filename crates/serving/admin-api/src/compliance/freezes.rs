@@ -36,7 +36,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-fn orders(access: &Access, freeze: &Freeze) -> Vec<FreezeOrder> {
+pub(super) fn orders(access: &Access, freeze: &Freeze) -> Vec<FreezeOrder> {
     let view = |ordered: Stamp, reason: &str, extent: &str, amount: Option<u128>| FreezeOrder {
         order: Uint64(ordered.at),
         extent: extent.to_owned(),
@@ -45,7 +45,7 @@ fn orders(access: &Access, freeze: &Freeze) -> Vec<FreezeOrder> {
         reason: reason.to_owned(),
     };
     let total = freeze
-        .order
+        .total
         .iter()
         .map(|(ordered, reason)| view(*ordered, reason, "all", None));
     let partial = freeze.partial.iter().map(|it| {
@@ -60,7 +60,7 @@ fn orders(access: &Access, freeze: &Freeze) -> Vec<FreezeOrder> {
 }
 
 fn account_freeze(access: &Access, account: u128, freeze: Option<&Freeze>) -> AccountFreeze {
-    let order = freeze.and_then(|it| it.order.as_ref());
+    let order = freeze.and_then(|it| it.total.last());
     AccountFreeze {
         account_id: Decimal(account),
         frozen: freeze.is_some_and(Freeze::is_total),
@@ -115,7 +115,14 @@ async fn freeze(state: ApiState, call: Call, input: Input<ChangeFreeze>) -> Rest
         }
         (true, Some(_)) => return Err(invalid_field("amount", "cannot be combined with `debits_only`")),
         (false, Some(0)) => return Err(invalid_field("amount", "must be more than 0")),
-        (false, None) => ComplianceAction::Freeze { account, reason },
+        (false, None) => {
+            state
+                .gateway
+                .controls
+                .freeze_account(call.auth_request(), account, reason)
+                .await?;
+            return respond(&state, &call, account);
+        }
         (_, amount) => ComplianceAction::FreezePartly {
             account,
             reason,

@@ -4,9 +4,10 @@
 
 use crate::{AuthError, Controls, Request};
 use compliance_jobs::{ComplianceError, Service, StatementImport};
+use controls_state::FAIL_CLOSED_SINCE;
 use controls_state::compliance::{
     Calendar, Caps, CaseStep, ComplianceAction, ComplianceRefusal, ComplianceSetting, Counter,
-    DECISIONS_SINCE, LimitSubject,
+    DECISIONS_SINCE, Freeze, LimitSubject,
 };
 use controls_state::contract::ChangeKind;
 use controls_state::{Refusal, Setting};
@@ -87,8 +88,12 @@ impl Controls {
         let has_rules = !self.is_in_cluster || self.node.rules_version() >= DECISIONS_SINCE;
         let action = match step {
             CaseStep::Clear if hit.is_some() && has_rules => {
+                // Only a clearance that waits is worth activating newer rules.
+                let names_status = self.node.rules_version() >= FAIL_CLOSED_SINCE
+                    || !self.is_in_cluster && self.node.is_approval_enabled();
+                let status = hit.map(|it| it.status).filter(|_| names_status);
                 return self
-                    .set_compliance(request, ComplianceSetting::ClearHit { case, note })
+                    .set_compliance(request, ComplianceSetting::ClearHit { case, note, status })
                     .await;
             }
             CaseStep::Reopen => {
@@ -113,6 +118,30 @@ impl Controls {
             .map(drop)
     }
 
+    /// Whether an order to freeze must be added to the others. Earlier rules can only replace an order, so a second one needs
+    /// the newer rules, while a first one never waits for them.
+    fn adds_order(&self, current: Option<&Freeze>) -> bool {
+        self.node.rules_version() >= FAIL_CLOSED_SINCE || current.is_some_and(|it| !it.total.is_empty())
+    }
+
+    /// Stops all transfers from and to an account.
+    pub async fn freeze_account(
+        &self,
+        request: Request<'_>,
+        account: u128,
+        reason: String,
+    ) -> Result<(), AuthError> {
+        let is_added = self.adds_order(self.node.controls().compliance().freeze(account));
+        let freeze = ComplianceAction::Freeze {
+            account,
+            reason,
+            is_added,
+        };
+        self.record_compliance(request, freeze, Vec::new())
+            .await
+            .map(drop)
+    }
+
     /// Freezes all accounts of a customer. A shard that is down enforces that before it moves money again.
     pub async fn freeze_customer(
         &self,
@@ -128,7 +157,12 @@ impl Controls {
             .into());
         }
         self.note_owner(request, Some(owner)).await;
-        let freeze = ComplianceAction::FreezeCustomer { owner, reason };
+        let is_added = self.adds_order(self.node.controls().compliance().customer_freeze(owner));
+        let freeze = ComplianceAction::FreezeCustomer {
+            owner,
+            reason,
+            is_added,
+        };
         self.act(request, controls_state::Action::Compliance(freeze))
             .await
             .map(drop)

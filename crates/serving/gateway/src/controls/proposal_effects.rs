@@ -39,12 +39,12 @@ fn has_encrypted_lines(operation: &Operation) -> bool {
 }
 
 fn causes(freeze: Option<&Freeze>) -> Vec<String> {
-    let order = freeze
-        .and_then(|it| it.order.as_ref())
+    let orders = freeze
+        .into_iter()
+        .flat_map(|it| &it.total)
         .map(|(_, reason)| format!("by order: {reason:?}"));
     let cases = freeze.into_iter().flat_map(|it| &it.cases);
-    order
-        .into_iter()
+    orders
         .chain(
             freeze
                 .into_iter()
@@ -246,7 +246,7 @@ impl Controls {
     ) -> Result<(), AuthError> {
         let controls = self.node.controls();
         let compliance = controls.compliance();
-        if let ComplianceSetting::ClearHit { case, note } | ComplianceSetting::ReopenHit { case, note } =
+        if let ComplianceSetting::ClearHit { case, note, .. } | ComplianceSetting::ReopenHit { case, note } =
             setting
             && let Some(case) = compliance.case(*case)
         {
@@ -269,9 +269,16 @@ impl Controls {
                 let order = compliance.freeze(*account).and_then(|it| it.order_at(*order));
                 append(before, order.map(|it| format!("by order: {:?}", it.reason)));
             }
-            ComplianceSetting::UnfreezeCustomer { owner, .. } => {
-                append(before, causes(compliance.customer_freeze(*owner)));
-                append(after, releases(compliance, |_, customer| customer == *owner));
+            ComplianceSetting::UnfreezeCustomer { owner, order, .. } => {
+                let freeze = compliance.customer_freeze(*owner);
+                let causes = causes(freeze);
+                if order.is_none() || causes.len() == 1 {
+                    append(after, releases(compliance, |_, customer| customer == *owner));
+                }
+                match order.and_then(|at| freeze?.order_at(at)) {
+                    Some(order) => append(before, [format!("by order: {:?}", order.reason)]),
+                    None => append(before, causes),
+                }
             }
             ComplianceSetting::ClearHit { case, .. } => {
                 let frozen = compliance.customers_frozen_by(*case).into_iter();

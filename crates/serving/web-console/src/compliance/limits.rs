@@ -217,13 +217,13 @@ pub(super) fn freezes_table(v: &Visitor, freezes: &[AccountFreeze], directory: &
                 td { (directory.link_with_number(v, freeze.account_id)) }
                 td { @if let Some(since) = freeze.since { (v.time(since)) } div.muted { bdi { (freeze.ordered_by.as_deref().unwrap_or_default()) } } }
                 td {
-                    bdi { (freeze.reason.as_deref().unwrap_or_default()) }
                     @for order in &freeze.orders {
-                        @if order.extent != "all" {
-                            div {
+                        div {
+                            @if order.extent != "all" {
                                 @match order.amount { Some(amount) => (directory.money(v, directory.account(freeze.account_id).map_or(0, |it| it.ledger), amount)), None => (t!(v, "freeze-debits")) }
-                                ": " bdi { (order.reason) }
+                                ": "
                             }
+                            bdi { (order.reason) }
                         }
                         div.muted { (t!(v, "freeze-order")) " " (order.order) }
                     }

@@ -50,6 +50,7 @@ fn freeze(world: &mut World, account: u128) {
     let action = controls_state::Action::Compliance(ComplianceAction::Freeze {
         account,
         reason: "order".to_owned(),
+        is_added: false,
     });
     world
         .call(

@@ -1,9 +1,10 @@
-//! Orders that freeze only an account's debits, or an amount. They add up, and each is lifted on its own.
+//! Orders that freeze all transfers, only an account's debits, or an amount. They add up, and each is lifted on its own.
 
 use super::{Compliance, ComplianceRefusal, Freeze, Stamp};
 use serde::{Deserialize, Serialize};
 
-const ORDERS_PER_ACCOUNT_MAX: usize = 100;
+/// It applies to the total and to the partial orders separately, so that garnishments never keep out a full freeze.
+const ORDERS_MAX: usize = 100;
 
 /// An order that lets credits through.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +34,7 @@ impl Freeze {
     /// Whether credits are refused too.
     #[must_use]
     pub fn is_total(&self) -> bool {
-        self.order.is_some() || !self.cases.is_empty() || self.customer.is_some()
+        !self.total.is_empty() || !self.cases.is_empty() || self.customer.is_some()
     }
 
     /// Whether every debit is refused.
@@ -54,7 +55,7 @@ impl Freeze {
     /// The order with this time. One that freezes everything appears as if it only stopped debits.
     #[must_use]
     pub fn order_at(&self, at: u64) -> Option<PartialFreeze> {
-        let total = self.order.clone().map(|(ordered, reason)| PartialFreeze {
+        let total = self.total.iter().cloned().map(|(ordered, reason)| PartialFreeze {
             ordered,
             reason,
             amount: None,
@@ -66,10 +67,16 @@ impl Freeze {
             .find(|it| it.ordered.at == at)
     }
 
+    /// Records an order that stops all transfers. Unless it `is_added`, it replaces the earlier one.
+    pub(super) fn order_all(&mut self, ordered: Stamp, reason: &str, is_added: bool) {
+        self.total.retain(|(earlier, _)| is_added && *earlier != ordered);
+        self.total.push((ordered, reason.to_owned()));
+    }
+
     /// Reduces an order to an amount, or lifts it if that is 0.
     pub(super) fn narrow(&mut self, at: u64, amount: u128) {
         let order = self.order_at(at).filter(|_| amount > 0);
-        self.order.take_if(|(ordered, _)| ordered.at == at);
+        self.total.retain(|(ordered, _)| ordered.at != at);
         self.partial.retain(|it| it.ordered.at != at);
         self.partial.extend(order.map(|it| PartialFreeze {
             amount: Some(amount),
@@ -88,7 +95,12 @@ impl Compliance {
     pub(super) fn check_partial_freeze(&self, account: u128) -> Result<(), ComplianceRefusal> {
         let has_room = self
             .freeze(account)
-            .is_none_or(|it| it.partial.len() < ORDERS_PER_ACCOUNT_MAX);
+            .is_none_or(|it| it.partial.len() < ORDERS_MAX);
+        has_room.then_some(()).ok_or(ComplianceRefusal::TooManyOrders)
+    }
+
+    pub(super) fn check_total_freeze(freeze: Option<&Freeze>) -> Result<(), ComplianceRefusal> {
+        let has_room = freeze.is_none_or(|it| it.total.len() < ORDERS_MAX);
         has_room.then_some(()).ok_or(ComplianceRefusal::TooManyOrders)
     }
 
@@ -124,5 +136,75 @@ impl Compliance {
             format!("order {at} freezes {before}"),
             format!("order {at} freezes {amount} minor units: {reason}"),
         )
+    }
+}
+
+/// Stores up to one order as an `Option`, which is the only form before [`crate::FAIL_CLOSED_SINCE`], and more as a list.
+pub(super) mod one_or_many {
+    use super::Stamp;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    type Order = (Stamp, String);
+
+    pub fn serialize<S: Serializer>(orders: &[Order], serializer: S) -> Result<S::Ok, S::Error> {
+        match orders {
+            [] | [_] => orders.first().serialize(serializer),
+            _ => orders.serialize(serializer),
+        }
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Order>, D::Error> {
+        #[derive(Deserialize)]
+        #[serde(untagged)]
+        enum Stored {
+            One(Option<Order>),
+            Many(Vec<Order>),
+        }
+        Ok(match Stored::deserialize(deserializer)? {
+            Stored::One(order) => Vec::from_iter(order),
+            Stored::Many(orders) => orders,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn frozen_by(times: &[u64], is_added: bool) -> Freeze {
+        let mut freeze = Freeze::default();
+        for &at in times {
+            freeze.order_all(Stamp { by: 7, at }, "court", is_added);
+        }
+        freeze
+    }
+
+    #[test]
+    fn lifting_one_order_leaves_the_others() {
+        let mut freeze = frozen_by(&[1, 2], true);
+        freeze.narrow(2, 0);
+        assert!(freeze.is_total() && freeze.order_at(1).is_some());
+        freeze.narrow(1, 0);
+        assert!(!freeze.has_cause());
+    }
+
+    #[test]
+    fn an_order_of_earlier_rules_replaces_the_previous_one() {
+        assert_eq!(frozen_by(&[1, 2], false).total, frozen_by(&[2], true).total);
+    }
+
+    #[test]
+    fn any_number_of_orders_is_stored_and_one_keeps_its_released_form() {
+        for times in [&[][..], &[1], &[1, 2], &[1, 2, 3]] {
+            let freeze = frozen_by(times, true);
+            let stored: Freeze = serde_json::from_str(&serde_json::to_string(&freeze).unwrap()).unwrap();
+            assert_eq!(stored.total, freeze.total);
+        }
+        let stored = [&[][..], &[1]].map(|times| serde_json::to_string(&frozen_by(times, true)).unwrap());
+        assert_eq!(stored[0], r#"{"since":0,"order":null,"cases":[]}"#);
+        assert_eq!(
+            stored[1],
+            r#"{"since":0,"order":[{"by":7,"at":1},"court"],"cases":[]}"#
+        );
     }
 }

@@ -1161,6 +1161,9 @@ type Problem struct {
 	// Detail A human-readable explanation of this error.
 	Detail string `json:"detail"`
 
+	// FailedTransfer The zero-based index of the transfer that made a transaction fail.
+	FailedTransfer int `json:"failed_transfer,omitempty,omitzero"`
+
 	// Forbidden The transfers of a batch that the policies deny. Absent if that could reveal a hidden record.
 	Forbidden []int `json:"forbidden,omitempty,omitzero"`
 

@@ -1346,6 +1346,11 @@ export interface components {
       refused_by?: string;
       /** @description Whether the transfer's id is used up, so that another attempt needs a new one. */
       new_id_required?: boolean;
+      /**
+       * Format: int32
+       * @description The zero-based index of the transfer that made a transaction fail.
+       */
+      failed_transfer?: number;
       /** @description The number of the pending proposal that holds the request. */
       proposal?: string;
       /** @description The transfers of a batch that the policies deny. Absent if that could reveal a hidden record. */

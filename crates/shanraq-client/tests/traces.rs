@@ -72,7 +72,7 @@ async fn unary_and_streamed_calls_carry_the_callers_trace() {
     assert_eq!(found.len(), 1);
 
     let mut metrics_socket = TcpStream::connect(address).await.unwrap();
-    let request = "GET /metrics HTTP/1.1\r\nhost: node\r\naccept: application/openmetrics-text\r\nconnection: close\r\n\r\n";
+    let request = "GET /metrics HTTP/1.1\r\nhost: localhost\r\naccept: application/openmetrics-text\r\nconnection: close\r\n\r\n";
     metrics_socket.write_all(request.as_bytes()).await.unwrap();
     let mut text = String::new();
     metrics_socket.read_to_string(&mut text).await.unwrap();

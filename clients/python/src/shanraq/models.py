@@ -1165,6 +1165,10 @@ class Problem(ResponseModel):
     """
     Whether the transfer's id is used up, so that another attempt needs a new one.
     """
+    failed_transfer: int | None = None
+    """
+    The zero-based index of the transfer that made a transaction fail.
+    """
     proposal: str | None = None
     """
     The number of the pending proposal that holds the request.

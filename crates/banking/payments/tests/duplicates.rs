@@ -259,7 +259,8 @@ fn one_account_number_at_two_branches_is_refused() {
         "mapping.toml",
     )
     .unwrap();
-    assert_eq!(bank.import(&message_to_branches("D", &["200002"])), "ACSC");
+    let message = message_to_branches("D", &["200002"]).replace("<Dt>2026-11-22", "<Dt>2026-11-23");
+    assert_eq!(bank.import(&message), "ACSC");
 }
 
 #[test]

@@ -151,7 +151,7 @@ fn a_policy_file_may_have_any_comment_and_an_import_reports_a_policy_denial() {
         ),
         (
             "bank.toml",
-            "[bank]\nname = 'Bank'\nbics = ['TULPKZKA']\n[[currency]]\ncode = 'EUR'\n[[own]]\niban_prefix = 'KZ??998'\ncode = 2010\n\
+            "[bank]\nname = 'Bank'\nbics = ['TULPKZKA']\n[[currency]]\ncode = 'EUR'\n[[own]]\niban_prefix = 'KZ??998'\ncode = 2010\nopened_by_payments = true\n\
             [[clearing]]\naccount = 'TARGET-EUR'\ncode = 1110\n",
         ),
         (

@@ -182,13 +182,11 @@ fn on_a_terminal_suspected_duplicates_stop_every_file_whatever_the_mapping_says(
     fixture.write_payments("d", [16]);
     let piped = fixture.import_on_terminal(&node, "--mapping warn.toml --reports . <(cat d.csv)");
     assert_eq!((piped.code, euros_paid(&node)), (0, 23), "{piped:#?}");
-    // Without a terminal, the mapping decides.
+    // Without a terminal, only the duplicate is refused.
     let scripted =
         CommandOutput::capture(&mut fixture.import_command(&node, "--mapping warn.toml --json c.csv"));
-    assert_eq!(
-        (&scripted.json()[0]["suspected_duplicates"], euros_paid(&node)),
-        (&json!(1), 24)
-    );
+    assert_eq!(summaries(&scripted)[0]["suspected_duplicates"], 1);
+    assert_eq!((scripted.code, euros_paid(&node)), (2, 23));
 }
 
 #[test]
@@ -270,8 +268,11 @@ fn an_importer_that_may_not_read_the_debtors_history_refuses() {
         denied.code == 1 && denied.stdout.contains("PAY-0014"),
         "{denied:#?}"
     );
-    let warned = run("import --mapping warn.toml --dry-run b.csv");
-    assert!(warned.stdout.contains("may be incomplete"), "{warned:#?}");
+    let planned = run("import --mapping warn.toml --dry-run b.csv");
+    assert!(
+        planned.code == 1 && planned.stdout.contains("PAY-0014"),
+        "{planned:#?}"
+    );
     // A policy that cannot hide this debtor's payments is no obstacle.
     forbid("context.debit.code == 9");
     assert_eq!(

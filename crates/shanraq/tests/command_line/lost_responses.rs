@@ -45,6 +45,8 @@ impl AdminFixture {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let address = listener.local_addr().expect("the listener has an address");
         let node = self.node.address.clone();
+        let key_addresses = self.home.path().join("shanraq/key.addresses");
+        std::fs::write(key_addresses, format!("{node}\n{address}\n")).expect("the file is written");
         std::thread::spawn(move || {
             for (action, client) in actions.iter().zip(listener.incoming()) {
                 proxy_request(client.expect("a client connects"), *action, &node);

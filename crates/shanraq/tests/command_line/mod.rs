@@ -30,6 +30,7 @@ mod lists;
 mod login;
 mod lost_responses;
 mod outbound;
+mod owner;
 use harness::provider;
 mod performance;
 mod performance_budgets;

@@ -62,7 +62,7 @@ fn a_second_writer_fences_the_first_and_keeps_its_acknowledged_writes() {
     let request = std::thread::spawn(move || {
         let mut stream = TcpStream::connect(address).unwrap();
         let body = json!({ "transfers": [{ "id": 900, "debit_account_id": 1, "credit_account_id": 2, "amount": 5, "ledger": 1, "code": 7 }] }).to_string();
-        let head = "POST /v1/transfers HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\nconnection: close\r\n";
+        let head = "POST /v1/transfers HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\nconnection: close\r\n";
         write!(stream, "{head}content-length: {}\r\n\r\n{body}", body.len()).unwrap();
         let mut response = String::new();
         let _ = stream.read_to_string(&mut response);

@@ -99,6 +99,7 @@ impl Fixture {
         // Connections through the link come from localhost and carry HAProxy's PROXY header.
         let config = ApiConfig {
             load_balancers: vec![Ipv4Addr::LOCALHOST.into()],
+            requires_owner: false,
             ..ApiConfig::default()
         };
         tokio::spawn(api::serve(

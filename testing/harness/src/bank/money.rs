@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 pub const MAPPING: &str = "overdraft = ['KZ719980000000009001']\n[bank]\nname = 'Bank'\nbics = ['TULPKZKA']\ntime_zone = 'UTC'\n\
     [[currency]]\ncode = 'EUR'\n\
-                       [[own]]\niban_prefix = 'KZ??998'\ncode = 2010\n[[clearing]]\naccount = 'CORRESPONDENT'\ncode = 1100\n";
+                       [[own]]\niban_prefix = 'KZ??998'\ncode = 2010\nopened_by_payments = true\n[[clearing]]\naccount = 'CORRESPONDENT'\ncode = 1100\n";
 
 pub fn in_milliseconds(count: i64) -> Value {
     json!((jiff::Timestamp::now() + jiff::SignedDuration::from_millis(count)).to_string())

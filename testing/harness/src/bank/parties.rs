@@ -83,7 +83,9 @@ impl Bank {
             &format!("/v1/accounts/{account}/number"),
             &json!({ "account_number": SUPPLIER_IBAN }),
         );
-        let mapping = format!("{MAPPING}\n[[own]]\niban_prefix = \"{SUPPLIER_IBAN}\"\ncode = 1\n");
+        let mapping = format!(
+            "{MAPPING}\n[[own]]\niban_prefix = \"{SUPPLIER_IBAN}\"\ncode = 1\nopened_by_payments = true\n"
+        );
         self.propose("PUT", "/v1/payment-mapping", &json!({ "mapping": mapping }));
     }
 

@@ -2,8 +2,7 @@
 
 use super::{net_balance, own_account_id};
 use crate::support::{
-    self, MemoryLedger, foreign_iban, fund, import_xml, no_progress, own_iban, pain001, statuses,
-    test_payment,
+    self, MemoryLedger, foreign_iban, fund, import_xml, own_iban, pain001, statuses, test_payment,
 };
 use payments::Outcome;
 
@@ -76,16 +75,10 @@ fn re_exported_payment_run_is_detected() {
         ("ACSC".to_owned(), 0)
     );
     let re_exported = import_xml(&mut ledger, &xml("M3")).expect("the import succeeds");
-    assert_eq!(statuses(&re_exported), ["ACSC", "ACSC"]);
-    assert!(
-        re_exported.notes[0].starts_with("2 payments have the same debtor, creditor, amount and day"),
-        "{:?}",
-        re_exported.notes
-    );
-    let text = support::MAPPING.to_owned();
-    let strict_mapping = payments::Mapping::parse(&text, "mapping.toml").expect("the mapping is valid");
-    let file = payments::read_pain001(xml("M4").as_bytes(), &mut no_progress()).expect("the file parses");
-    let refused = support::import_payments(&strict_mapping, &file, &mut ledger).expect("the import succeeds");
+    assert_eq!(statuses(&re_exported), ["AM05", "AM05"]);
+    let confirmed = support::import_xml_confirmed(&mut ledger, &xml("M3"));
+    assert_eq!(statuses(&confirmed), ["ACSC", "ACSC"]);
+    let refused = import_xml(&mut ledger, &xml("M4")).expect("the import succeeds");
     assert_eq!(statuses(&refused), ["AM05", "AM05"]);
     // A message's own earlier payments do not count as duplicates.
     assert_eq!(
@@ -130,7 +123,7 @@ fn payments_with_the_same_reference_are_distinguished_by_content() {
     let with_instruction_ids = xml
         .replace("<PmtId>", "<PmtId><InstrId>I1</InstrId>")
         .replace("M1", "M2");
-    let report = import_xml(&mut ledger, &with_instruction_ids).expect("the import succeeds");
+    let report = support::import_xml_confirmed(&mut ledger, &with_instruction_ids);
     assert_eq!(
         statuses(&report),
         ["ACSC", "ACSC", "AM05", "ACSC", "ACSC", "AM05"]
@@ -169,7 +162,7 @@ fn notprovided_is_not_a_reference_in_any_field() {
         &[test_payment("E1", "5", "EUR", &own_iban(2))],
     )
     .replace("<PmtId>", "<PmtId><InstrId>NOTPROVIDED</InstrId>");
-    let report = import_xml(&mut ledger, &xml).expect("the import succeeds");
+    let report = support::import_xml_confirmed(&mut ledger, &xml);
     let parts = ["pain.001", "Steppe Co", "M2", "P1", "NOTPROVIDED", "E1", "", ""];
     assert_eq!(
         report.batches[0].payments[0].transfer_id,

@@ -490,6 +490,24 @@ pub fn import_payments(
     )
 }
 
+/// Imports a file whose suspected duplicates an operator has confirmed after a dry run.
+pub fn import_confirmed(mapping: &Mapping, file: &Initiation, ledger: &mut MemoryLedger) -> ImportReport {
+    let mut options = import_options(ledger);
+    let import = |options: &_, ledger: &mut dyn LedgerPort| {
+        payments::import_collecting(mapping, options, &mut file.clone(), ledger, &mut no_progress()).unwrap()
+    };
+    let code = import(&options, &mut payments::DryRun::new(ledger, options.now)).confirmation_code;
+    options
+        .confirmations
+        .push(payments::Confirmation { code, rows: None });
+    import(&options, ledger)
+}
+
+pub fn import_xml_confirmed(ledger: &mut MemoryLedger, xml: &str) -> ImportReport {
+    let file = payments::read_pain001(xml.as_bytes(), &mut no_progress()).unwrap();
+    import_confirmed(&mapping(), &file, ledger)
+}
+
 pub fn import_xml(ledger: &mut MemoryLedger, xml: &str) -> Result<ImportReport, PaymentsError> {
     let file = payments::read_pain001(xml.as_bytes(), &mut no_progress())?;
     Ok(import_payments(&mapping(), &file, ledger)?)

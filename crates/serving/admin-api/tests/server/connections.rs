@@ -179,7 +179,7 @@ async fn stalled_clients_do_not_block_other_clients_of_a_follower() {
         // Keep the kernel's buffer small, so that the response backs up in the follower.
         client.set_recv_buffer_size(4_096).unwrap();
         let mut client = client.connect(follower.address).await.unwrap();
-        let large_query = b"GET /v1/accounts/1/transfers?limit=8000 HTTP/1.1\r\nhost: node\r\n\r\n";
+        let large_query = b"GET /v1/accounts/1/transfers?limit=8000 HTTP/1.1\r\nhost: localhost\r\n\r\n";
         client.write_all(large_query).await.unwrap();
         client.read_u8().await.expect("the response has started");
         stalled_clients.push(client);
@@ -230,7 +230,7 @@ async fn slow_bodies_and_unread_responses_release_their_slots() {
     client.set_recv_buffer_size(4_096).unwrap();
     let mut stalled_reader = client.connect(server.address).await.unwrap();
     let body = r#"{"limit":8000}"#;
-    let head = "POST /v1/accounts/query HTTP/1.1\r\nhost: node\r\ncontent-type: application/json\r\n";
+    let head = "POST /v1/accounts/query HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n";
     let large_query = format!("{head}content-length: {}\r\n\r\n{body}", body.len());
     stalled_reader.write_all(large_query.as_bytes()).await.unwrap();
     let mut slow_sender = TcpStream::connect(server.address).await.unwrap();

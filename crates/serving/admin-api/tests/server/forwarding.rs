@@ -116,9 +116,19 @@ async fn account_creators(node: &Server) -> Vec<u128> {
 async fn a_forwarded_caller_is_trusted_only_at_the_member_listener() {
     let (mut writer, members_address) = start_member_with_listener(WriterLocation::Local).await;
     let api_address = writer.address;
-    let new_actor = r#"{"name":"somebody","kind":"program"}"#;
-    let create_actor = writer.send("POST", "/v1/access/actors", &[JSON], new_actor.as_bytes());
-    create_actor.await.ok();
+    // An earlier release could add a user before the first administrator.
+    let add_user = access_state::Change::AddActor {
+        name: "somebody".to_owned(),
+        kind: access_state::ActorKind::Program,
+        roles: [].into(),
+        attributes: [].into(),
+    };
+    let request = node::Request {
+        actor: ledger::ActorId(0),
+        body: node::RequestBody::ChangeAccess(vec![add_user]),
+        deadline: None,
+    };
+    writer.node.submit_and_wait(request).await.unwrap();
     let claimed_headers = [JSON, ("shanraq-actor", "1"), ("shanraq-forwarded-by", "member")];
     for (id, address) in [(1, api_address), (2, members_address)] {
         writer.address = address;

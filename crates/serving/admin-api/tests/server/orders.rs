@@ -219,7 +219,7 @@ async fn account_numbers_and_currency_codes_stand_for_ids_and_ledgers() {
         (7, json!({ "account_id": 2, "ledger": 978, "currency": "EUR" }), "400 /postings/1/currency"),
         (7, json!({ "account_id": 2, "currency": "CHF" }), "400 /postings/1/currency"),
         (7, json!({ "account_number": "DE89370400440532013001" }), "400 /postings/1/account_number"),
-        (6, json!({ "account_number": "unknown-1" }), "200 credit_account_not_found"),
+        (6, json!({ "account_number": "unknown-1" }), "422 credit_account_not_found, new id"),
         (7, json!({ "account_number": "de89 3704 0044 0532 0130 00" }), "200 committed"),
         (7, json!({ "account_id": 2, "ledger": 978 }), "200 already_committed"),
     ];

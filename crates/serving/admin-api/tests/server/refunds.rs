@@ -184,3 +184,25 @@ async fn a_transaction_is_reversed_atomically_and_shares_the_cap_of_its_transfer
     let reversal = bank.get(&bank.root_key, "/v1/transactions/9").await.ok();
     assert_eq!(reversal["transfers"].as_array().unwrap().len(), 2);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_exchange_is_reversed_only_as_a_whole() {
+    let bank = Bank::with_accounts().await;
+    let exchange = [
+        transfer(1, 2, 1, 100, json!({ "flags": ["linked"] })),
+        transfer(2, 11, 12, 108, Value::Null),
+    ];
+    bank.book(&bank.root_key, &exchange).await;
+    for leg in [1, 2] {
+        assert_eq!(refund(&bank, leg, 20, None).await, "400 /whole_transaction");
+    }
+    assert_eq!(
+        [balance(&bank, 1).await, balance(&bank, 12).await],
+        ["100", "108"]
+    );
+    assert_eq!(refund(&bank, 1, 21, Some(10)).await, "201 booked");
+    let whole = json!({ "id": 20, "whole_transaction": true });
+    let reversal = bank.post(&bank.root_key, "/v1/transfers/1/reversal", whole).await;
+    assert_eq!(outcome(&reversal), "201 booked");
+    assert_eq!([balance(&bank, 1).await, balance(&bank, 12).await], ["0", "0"]);
+}

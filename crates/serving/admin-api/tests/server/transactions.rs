@@ -86,7 +86,7 @@ async fn reordered_postings_repeat_a_transaction_and_other_amounts_conflict() {
     let other = transaction(7, &[(WALLET, -30), (1, -20), (3, 30), (2, 20)]);
     assert_eq!(
         post(&bank, "transactions", other).await,
-        "200 exists_with_different_credit_account_id"
+        "409 exists_with_different_credit_account_id"
     );
     assert_eq!(available(&bank).await, "70");
 }

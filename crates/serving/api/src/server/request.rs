@@ -47,7 +47,10 @@ fn is_for_owner_only(
         None => request.uri().path().starts_with("/grpc."),
     };
     let holds_data_keys = matches!(caller.identity, Identity::Member | Identity::Monitor(_));
-    state.cluster.is_none() && !state.gateway.requires_authentication() && !holds_data_keys && !is_public()
+    state.config.requires_owner
+        && !state.gateway.requires_authentication()
+        && !holds_data_keys
+        && !is_public()
 }
 
 /// Authenticates the caller and checks that it may call the operation.

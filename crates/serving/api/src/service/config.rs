@@ -56,6 +56,9 @@ pub struct ApiConfig {
     pub monitoring: Arc<dyn Monitoring>,
     /// Whether to serve a read-only, point-in-time view that rejects all changes. Default: false.
     pub is_read_only: bool,
+    /// Whether only the node's owner is served while the ledger has no administrator. A load balancer hides who connects,
+    /// so a cluster cannot tell. Default: true.
+    pub requires_owner: bool,
     /// Whether the writer turns the audit trail on if nobody has ever set it. Default: false.
     pub enables_audit: bool,
     /// If the node exports history as Parquet: set once the audit trail says so, or is off. Default: it does not.
@@ -104,6 +107,7 @@ impl Default for ApiConfig {
             collectors: Vec::new(),
             monitoring: Arc::new(Standalone),
             is_read_only: false,
+            requires_owner: true,
             enables_audit: false,
             is_export_audited: None,
             audit_dropbox: None,

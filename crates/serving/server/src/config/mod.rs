@@ -486,6 +486,7 @@ impl Config {
             true => ApiCallers::Clients,
         };
         api::ApiConfig {
+            requires_owner: self.cluster.is_none(),
             enables_audit: self.access.enable_audit && self.shard_number() == 0,
             bounds: Arc::new(LiveBounds::new(&RequestBounds {
                 default_timeout_ms: self.server.default_timeout_ms,

@@ -121,6 +121,7 @@ impl Fixture {
             .unwrap();
         let config = ApiConfig {
             load_balancers: host.address.ip().into_iter().collect(),
+            requires_owner: false,
             ..ApiConfig::default()
         };
         let server_task = tokio::spawn(api::serve(

@@ -271,3 +271,33 @@ async fn a_name_on_one_or_two_address_lines_needs_one_clearance() {
         assert_eq!(bank.book(key, &payment(id + 1)).await, "created");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_escalation_outdates_a_proposed_clearance() {
+    let bank = Bank::with_accounts().await;
+    let officer = enrol(&bank, "officer", &["compliance_officer"]).await;
+    let [approver, _] = enable_approval(&bank).await;
+    import_list(&bank, LISTED).await;
+    assert!(!pays(&bank, 1, 1, LISTED, None).await);
+    let case = cases(&bank).await.remove(0);
+    let propose_clearance = async || {
+        let clear = json!({ "step": "clear", "note": "checked" });
+        proposal_of(
+            &bank
+                .post(&officer, &path_of("cases", &case, "/steps"), clear)
+                .await,
+        )
+    };
+    let read = async |id: &str| bank.get(&approver, &format!("/v1/proposals/{id}")).await.ok();
+
+    let earlier = propose_clearance().await;
+    take_step(&bank, &case, "escalate").await;
+    assert_eq!(read(&earlier).await["status"], "outdated");
+    assert_eq!(approve(&bank, &approver, &earlier).await.status, 422);
+    assert_eq!(cases(&bank).await[0]["status"], "escalated");
+
+    let later = propose_clearance().await;
+    assert!(read(&later).await.to_string().contains("escalated"));
+    take_step(&bank, &case, "confirm").await;
+    assert_eq!(read(&later).await["status"], "outdated");
+}

@@ -9,6 +9,7 @@ pub mod compliance;
 mod controls_report;
 mod effects;
 mod events;
+mod freezes;
 mod idempotency;
 mod non_interference;
 mod one_person;

@@ -15,14 +15,13 @@ const MAPPING: &str = "[bank]\nname = 'Bank'\n[[currency]]\ncode = 'EUR'\n[[own]
                        opened_by_payments = true\n[[clearing]]\naccount = 'TARGET-EUR'\ncode = 1110\n";
 const DEBTOR: &str = "KZ719980000000009001";
 
-/// A directory with `warn.toml` and `refuse.toml`.
+/// A directory with `mapping.toml`.
 struct ImportFixture(TempDir);
 
 impl ImportFixture {
     fn new() -> Self {
         let fixture = Self(tempfile::tempdir().unwrap());
-        fixture.write("warn.toml", MAPPING);
-        fixture.write("refuse.toml", MAPPING);
+        fixture.write("mapping.toml", MAPPING);
         fixture
     }
 
@@ -101,7 +100,7 @@ fn a_dry_run_changes_nothing_and_a_confirmed_duplicate_is_paid_once() {
     fixture.write_payments("a", [1, 2]);
     fixture.write_payments("b", [2, 1, 4]);
     let plan = CommandOutput::capture(
-        &mut fixture.import_command(&node, "--mapping refuse.toml --dry-run --json a.csv b.csv"),
+        &mut fixture.import_command(&node, "--mapping mapping.toml --dry-run --json a.csv b.csv"),
     );
     let statuses = |file: usize| {
         summaries(&plan)[file]["payments"]
@@ -125,7 +124,7 @@ fn a_dry_run_changes_nothing_and_a_confirmed_duplicate_is_paid_once() {
     assert!(!fixture.0.path().join("a.csv.pain002.xml").exists());
 
     assert_eq!(
-        CommandOutput::capture(&mut fixture.import_command(&node, "--mapping refuse.toml a.csv b.csv")).code,
+        CommandOutput::capture(&mut fixture.import_command(&node, "--mapping mapping.toml a.csv b.csv")).code,
         2
     );
     assert_eq!(euros_paid(&node), 7);
@@ -134,23 +133,23 @@ fn a_dry_run_changes_nothing_and_a_confirmed_duplicate_is_paid_once() {
         .unwrap()
         .to_owned();
     CommandOutput::capture(
-        &mut fixture.import_command(&node, &format!("--mapping refuse.toml --confirm 1@{code} a.csv")),
+        &mut fixture.import_command(&node, &format!("--mapping mapping.toml --confirm 1@{code} a.csv")),
     )
     .assert_fails(1, &["no file has the code"]);
     CommandOutput::capture(
-        &mut fixture.import_command(&node, &format!("--mapping refuse.toml --confirm 4@{code} b.csv")),
+        &mut fixture.import_command(&node, &format!("--mapping mapping.toml --confirm 4@{code} b.csv")),
     )
     .assert_fails(1, &["no payment 4"]);
     for _ in 0..2 {
         CommandOutput::capture(
-            &mut fixture.import_command(&node, &format!("--mapping refuse.toml --confirm 1@{code} b.csv")),
+            &mut fixture.import_command(&node, &format!("--mapping mapping.toml --confirm 1@{code} b.csv")),
         );
         assert_eq!(euros_paid(&node), 9);
     }
     assert_eq!(
         CommandOutput::capture(&mut fixture.import_command(
             &node,
-            &format!("--mapping refuse.toml --confirm all@{code} b.csv")
+            &format!("--mapping mapping.toml --confirm all@{code} b.csv")
         ))
         .code,
         0
@@ -160,31 +159,31 @@ fn a_dry_run_changes_nothing_and_a_confirmed_duplicate_is_paid_once() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
-fn on_a_terminal_suspected_duplicates_stop_every_file_whatever_the_mapping_says() {
+fn on_a_terminal_suspected_duplicates_stop_every_file() {
     let (fixture, node) = (ImportFixture::new(), Node::temporary());
     fixture.write_payments("a", [1]);
     fixture.write_payments("b", [2]);
     fixture.write_payments("c", [4, 1]);
     assert_eq!(
         fixture
-            .import_on_terminal(&node, "--mapping warn.toml a.csv")
+            .import_on_terminal(&node, "--mapping mapping.toml a.csv")
             .code,
         0
     );
-    let stopped = fixture.import_on_terminal(&node, "--mapping warn.toml b.csv c.csv");
+    let stopped = fixture.import_on_terminal(&node, "--mapping mapping.toml b.csv c.csv");
     assert!(
         stopped.stdout.contains("suspected duplicate") && stopped.stdout.contains("nothing was booked"),
         "{stopped:#?}"
     );
     assert_eq!((stopped.code, euros_paid(&node)), (2, 1));
-    let skipped = fixture.import_on_terminal(&node, "--mapping warn.toml --skip-duplicates b.csv c.csv");
+    let skipped = fixture.import_on_terminal(&node, "--mapping mapping.toml --skip-duplicates b.csv c.csv");
     assert_eq!((skipped.code, euros_paid(&node)), (2, 7));
     fixture.write_payments("d", [16]);
-    let piped = fixture.import_on_terminal(&node, "--mapping warn.toml --reports . <(cat d.csv)");
+    let piped = fixture.import_on_terminal(&node, "--mapping mapping.toml --reports . <(cat d.csv)");
     assert_eq!((piped.code, euros_paid(&node)), (0, 23), "{piped:#?}");
     // Without a terminal, only the duplicate is refused.
     let scripted =
-        CommandOutput::capture(&mut fixture.import_command(&node, "--mapping warn.toml --json c.csv"));
+        CommandOutput::capture(&mut fixture.import_command(&node, "--mapping mapping.toml --json c.csv"));
     assert_eq!(summaries(&scripted)[0]["suspected_duplicates"], 1);
     assert_eq!((scripted.code, euros_paid(&node)), (2, 23));
 }
@@ -198,7 +197,7 @@ fn concurrent_imports_of_the_same_payments_pay_once() {
         .iter()
         .for_each(|name| fixture.write_payments(name, 1..=5_000));
     let children = names.map(|name| {
-        let mut command = fixture.import_command(&node, &format!("--mapping refuse.toml {name}.csv"));
+        let mut command = fixture.import_command(&node, &format!("--mapping mapping.toml {name}.csv"));
         command
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -225,10 +224,10 @@ fn an_import_plans_again_when_its_node_is_killed_and_pays_once() {
     fixture.write_payments("a", [1]);
     fixture.write_payments("b", 2..=30_000);
     assert_eq!(
-        CommandOutput::capture(&mut fixture.import_command(&node, "--mapping refuse.toml a.csv")).code,
+        CommandOutput::capture(&mut fixture.import_command(&node, "--mapping mapping.toml a.csv")).code,
         0
     );
-    let mut import = fixture.import_command(&node, "--mapping refuse.toml --json b.csv");
+    let mut import = fixture.import_command(&node, "--mapping mapping.toml --json b.csv");
     let import = std::thread::spawn(move || CommandOutput::capture(&mut import));
     eventually(|| euros_paid(&node) > 1);
     let address = node.address.clone();
@@ -260,15 +259,15 @@ fn an_importer_that_may_not_read_the_debtors_history_refuses() {
     };
     // A plan looks up more new ids than the guard against id probing allows.
     fixture.write_payments("a", 1..=12_000);
-    assert_eq!(run("import --mapping refuse.toml a.csv").code, 0);
+    assert_eq!(run("import --mapping mapping.toml a.csv").code, 0);
     fixture.write_payments("b", [101]);
     forbid("context.amount > 10000");
-    let denied = run("import --mapping refuse.toml b.csv");
+    let denied = run("import --mapping mapping.toml b.csv");
     assert!(
         denied.code == 1 && denied.stdout.contains("PAY-0014"),
         "{denied:#?}"
     );
-    let planned = run("import --mapping warn.toml --dry-run b.csv");
+    let planned = run("import --mapping mapping.toml --dry-run b.csv");
     assert!(
         planned.code == 1 && planned.stdout.contains("PAY-0014"),
         "{planned:#?}"
@@ -276,7 +275,7 @@ fn an_importer_that_may_not_read_the_debtors_history_refuses() {
     // A policy that cannot hide this debtor's payments is no obstacle.
     forbid("context.debit.code == 9");
     assert_eq!(
-        summaries(&run("import --mapping refuse.toml --json b.csv"))[0]["suspected_duplicates"],
+        summaries(&run("import --mapping mapping.toml --json b.csv"))[0]["suspected_duplicates"],
         1
     );
 }
@@ -289,7 +288,7 @@ fn the_number_of_a_lost_account_is_not_given_to_another_before_the_replay() {
     let archive = ArchiveFixture::with_lost_node_after(|node| {
         node.run_ok("ledger describe --ledger 1 --name Main --currency EUR");
         node.run_ok("transfer create --id 60 --debit 1 --credit 2 --ledger 1 --code 1 --amount 1");
-        let output = CommandOutput::capture(&mut files.import_command(node, "--mapping warn.toml a.csv"));
+        let output = CommandOutput::capture(&mut files.import_command(node, "--mapping mapping.toml a.csv"));
         assert_eq!(output.code, 0, "{output:#?}");
     });
     let list = archive.path("discarded").display().to_string();
@@ -311,7 +310,7 @@ fn the_number_of_a_lost_account_is_not_given_to_another_before_the_replay() {
 fn an_import_of_100_000_payments_needs_at_most_32_mib() {
     let (fixture, node) = (ImportFixture::new(), Node::temporary());
     fixture.write_payments("a", 1..=100_000);
-    let mut command = fixture.import_command(&node, "--mapping warn.toml a.csv");
+    let mut command = fixture.import_command(&node, "--mapping mapping.toml a.csv");
     let mut import = command.stdout(Stdio::null()).spawn().unwrap();
     let mut peak_mib = 0;
     eventually(|| {

@@ -1809,8 +1809,11 @@ type TransferResult struct {
 	// Reason With `id_already_failed`: the reason for the original failure, if known.
 	Reason ResultCode `json:"reason,omitempty,omitzero"`
 
-	// RefusedBy `limit` or `compliance`, if such a control refused the transfer. The id is then used up.
+	// RefusedBy `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` leaves the id unused.
 	RefusedBy string `json:"refused_by,omitempty,omitzero"`
+
+	// RefusedField With `card_number`: the field that holds it, such as `metadata.description`.
+	RefusedField string `json:"refused_field,omitempty,omitzero"`
 
 	// Result The result code. `created` and `exists` both mean that the transfer was applied exactly once.
 	Result ResultCode `json:"result"`

@@ -633,8 +633,10 @@ export interface components {
         | "exists_with_different_not_before"
         | "scheduled_transfer_cancelled"
         | (string & {});
-      /** @description `limit` or `compliance`, if such a control refused the transfer. The id is then used up. */
+      /** @description `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` leaves the id unused. */
       refused_by?: string;
+      /** @description With `card_number`: the field that holds it, such as `metadata.description`. */
+      refused_field?: string;
     };
     /** @description An account's four running totals. */
     Totals: {

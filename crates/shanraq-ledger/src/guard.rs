@@ -14,11 +14,13 @@ pub enum Control {
     Limit = 1,
     /// A freeze or a sanctions hit. The payer must not learn which.
     Compliance = 2,
+    /// The transfer's text holds a card number. The ledger never sees such a transfer, so its id stays unused.
+    CardNumber = 3,
 }
 
 impl Control {
     /// All controls in numeric order.
-    pub const ALL: &'static [Self] = &[Self::Limit, Self::Compliance];
+    pub const ALL: &'static [Self] = &[Self::Limit, Self::Compliance, Self::CardNumber];
 
     /// The name in the APIs.
     #[must_use]
@@ -26,6 +28,7 @@ impl Control {
         match self {
             Self::Limit => "limit",
             Self::Compliance => "compliance",
+            Self::CardNumber => "card_number",
         }
     }
 }

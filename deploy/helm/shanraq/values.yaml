@@ -272,6 +272,8 @@ logs:
   allowTls12: false
 
 rollout:
+  # Upgrade although the check finds that clients would be locked out or payments refused.
+  acceptChanges: false
   # Requests are observed for this long after each replaced pod.
   watchSeconds: 10
   # The limit for each step, such as the start of one pod.

@@ -85,6 +85,7 @@ fn start_cluster(options: &Options) -> Result<LocalCluster> {
         local = local.with_tls()?;
     }
     // If the secrets already exist, the ledger starts with authentication disabled, so clients need no keys.
+    tooling::cluster::use_test_key(&options.dir)?;
     Secrets::open(&options.dir.join("secrets"))?;
     std::fs::write(
         options.dir.join("cluster.toml"),
@@ -223,7 +224,7 @@ impl Load {
             &url,
             client::Options {
                 tls,
-                ..Default::default()
+                ..crate::test_cluster::client_options()
             },
         )
         .await?;
@@ -334,6 +335,10 @@ async fn call(channel: Channel, request: CreateTransfersRequest) -> Result<Respo
         .await
         .map_err(|error| Status::from_error(error.into()))?;
     let path = PathAndQuery::from_static("/shanraq.v1.Ledger/CreateTransfers");
-    grpc.unary(Request::new(request), path, ProstCodec::default())
-        .await
+    let mut request = Request::new(request);
+    let key = format!("Bearer {}", tooling::cluster::TEST_KEY);
+    request
+        .metadata_mut()
+        .insert("authorization", key.parse().expect("the key is ASCII"));
+    grpc.unary(request, path, ProstCodec::default()).await
 }

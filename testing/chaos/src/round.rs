@@ -274,7 +274,11 @@ fn outcome_from_history(
 }
 
 async fn create_accounts(cluster: &TestCluster, id_space: IdSpace) -> Result<()> {
-    let client = Client::connect(&format!("http://{}", cluster.addresses()[0])).await?;
+    let client = Client::connect_with(
+        &format!("http://{}", cluster.addresses()[0]),
+        crate::test_cluster::client_options(),
+    )
+    .await?;
     let client = client.with_timeout(Duration::from_secs(30));
     let replies = client.submit_accounts(id_space.accounts()).await?;
     let is_created = |result| matches!(result, CreateAccountResult::Created | CreateAccountResult::Exists);

@@ -37,9 +37,9 @@ pub fn run(new_binary: &Path) {
     let stores = public_directory();
     let webhook = Endpoint::listen();
     let cluster = start_cluster(&topology, stores.path(), &webhook);
-    let anonymous = anonymous_client(&topology, &cluster);
+    let anonymous = administrator(&topology, &cluster);
     let mut bank = Environment::attach(anonymous.clone(), 2, webhook);
-    enable_controls(&mut bank, &cluster);
+    enable_controls(&mut bank);
     let teller = bank.add_person("till", "teller");
     let auditor = bank.add_service_account("reviewer", "auditor");
     let payee = bank.id_on_last_shard(PAYEE);
@@ -241,24 +241,21 @@ fn start_cluster(topology: &LoopbackTopology, stores: &Path, webhook: &Endpoint)
         webhook.origin
     );
     Cluster::start(&["--shards", "2", "--shared-postgres"], |folder| {
-        topology.write(folder, "on", &tables)
+        tooling::cluster::use_test_key(folder).expect("the key is written");
+        topology.write(folder, "on", &tables);
     })
 }
 
-fn anonymous_client(topology: &LoopbackTopology, cluster: &Cluster) -> Client {
+fn administrator(topology: &LoopbackTopology, cluster: &Cluster) -> Client {
     let ca_file = cluster
         .path()
         .join("secrets/pki/issued/client/operator/authorities.pem");
-    Client::new(&topology.address_of(1, "balancer_api")).with_ca_file(&ca_file)
+    cluster
+        .administrator(&topology.address_of(1, "balancer_api"))
+        .with_ca_file(&ca_file)
 }
 
-fn enable_controls(bank: &mut Environment, cluster: &Cluster) {
-    let anonymous = bank.admin.without_key();
-    let init = format!(
-        "access init --print --key-file {}/secrets/ledger-keys",
-        cluster.path().display()
-    );
-    bank.admin = anonymous.with_key(&anonymous.run_ok(&init).stdout);
+fn enable_controls(bank: &mut Environment) {
     for &control in Control::ALL {
         if control != Control::Authentication {
             bank.enable(control);

@@ -47,7 +47,7 @@ pub(crate) async fn connect(address: &str, ca_file: Option<&Path>, key: Option<S
         &url,
         Options {
             tls,
-            key,
+            key: key.or(crate::test_cluster::client_options().key),
             ..Options::default()
         },
     )

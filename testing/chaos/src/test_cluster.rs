@@ -81,7 +81,8 @@ impl TestCluster {
         remove_cluster(&Cluster::new(program, directory))?;
         let mut topology = prepare()?.topology().clone();
         adjust(&mut topology)?;
-        // If the secrets already exist, the ledger starts with authentication disabled, so clients need no keys.
+        tooling::cluster::use_test_key(directory)?;
+        // A cluster whose secrets exist starts without TLS.
         Secrets::open(&directory.join("secrets"))?;
         std::fs::write(directory.join("cluster.toml"), toml::to_string_pretty(&topology)?)?;
         Self::attach(directory, program)
@@ -364,6 +365,14 @@ fn copy_files(from: &Path, to: &Path) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// The options of a client that is a campaign's administrator.
+pub(crate) fn client_options() -> client::Options {
+    client::Options {
+        key: Some(connect::Secret::new(tooling::cluster::TEST_KEY.to_owned())),
+        ..client::Options::default()
+    }
 }
 
 /// The archive's directory, which stands in for an object store at a third site.

@@ -88,6 +88,7 @@ pub async fn run(old_binary: &Path, new_binary: &Path, directory: &Path, seed: u
         old: Cluster::new(old_binary, directory),
         new: Cluster::new(new_binary, directory),
     };
+    tooling::cluster::use_test_key(directory)?;
     let (apis, _stop) = (
         tokio::task::block_in_place(|| cluster.old.up(""))?,
         StopOnDrop(&cluster.old),
@@ -95,12 +96,19 @@ pub async fn run(old_binary: &Path, new_binary: &Path, directory: &Path, seed: u
     let addresses: Vec<String> = apis.into_iter().map(|(_, address)| address).collect();
     ensure!(!addresses.is_empty(), "the cluster has no API address");
     let (id_space, recorder) = (IdSpace(1), Arc::new(Recorder::default()));
-    let client = Client::connect(&format!("http://{}", addresses[0])).await?;
+    let client = Client::connect_with(
+        &format!("http://{}", addresses[0]),
+        crate::test_cluster::client_options(),
+    )
+    .await?;
     client.submit_accounts(id_space.accounts()).await?;
     let mut clients = Clients::start(&recorder, &addresses, id_space, seed, THINK_TIME).await?;
 
-    let old_status =
-        tokio::task::block_in_place(|| harness::client::Client::new(&addresses[0]).get("/status"));
+    let old_status = tokio::task::block_in_place(|| {
+        harness::client::Client::new(&addresses[0])
+            .with_key(tooling::cluster::TEST_KEY)
+            .get("/status")
+    });
     let knows_new_rules = old_status["rules_known"] == ledger::RULES_VERSION;
     // Scheduled transfers are a rule change that clients can observe.
     let has_old_rules = client

@@ -105,7 +105,7 @@ fn run_load(cluster: &Cluster) -> Result<()> {
         host.context("the host has no address")?,
         ports["balancer_api"]
     );
-    let mut command = binary::isolated(&cluster.program);
+    let mut command = cluster.as_administrator();
     command.args([
         "bench",
         "--workload",

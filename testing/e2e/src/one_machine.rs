@@ -35,7 +35,7 @@ pub fn compare_pauses(binaries: &TestBinaries, pauses: &[(&str, u64)]) -> Result
         let endpoint = Endpoint {
             address,
             ca_file: &ca_file,
-            key_file: None,
+            key_file: Some(&cluster.key_file()),
         };
         let mut clients = SteadyLoad::start(Command::new(checks), WRITE_CLIENTS, Workload::Write, &endpoint)?;
         clients.report("baseline on one machine", SETTLE_PERIOD)?;

@@ -139,7 +139,7 @@ fn measure_catch_up(cluster: &Cluster) -> Result<Duration> {
         "--address",
         &address,
     ];
-    run(binary::isolated(&cluster.program).args(bench_args))?;
+    run(cluster.as_administrator().args(bench_args))?;
     let started = Instant::now();
     for process in &processes {
         cluster.run(&format!("start {process}"))?;

@@ -7,6 +7,29 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+/// The administrator's key of every cluster that the fault campaigns create. A ledger without an administrator ignores it.
+pub const TEST_KEY: &str =
+    "shq_7e577e577e57_7e577e577e577e577e577e577e577e577e577e577e577e577e577e577e577e57";
+
+/// Makes a cluster that has not started yet use [`TEST_KEY`].
+pub fn use_test_key(directory: &Path) -> Result<()> {
+    use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+    let secrets = directory.join("secrets");
+    std::fs::create_dir_all(directory)?;
+    std::fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&secrets)?;
+    let mut options = std::fs::File::options();
+    let mut file = options
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(secrets.join("administrator"))?;
+    Ok(std::io::Write::write_all(&mut file, TEST_KEY.as_bytes())?)
+}
+
 #[derive(Clone)]
 pub struct Cluster {
     pub program: PathBuf,
@@ -28,6 +51,18 @@ impl Cluster {
             program: program.to_owned(),
             directory: directory.to_owned(),
         }
+    }
+
+    /// The file with the first administrator's key.
+    pub fn key_file(&self) -> PathBuf {
+        self.directory.join("secrets/administrator")
+    }
+
+    /// `shanraq`, run by the first administrator.
+    pub fn as_administrator(&self) -> Command {
+        let mut command = crate::binary::isolated(&self.program);
+        command.env("SHANRAQ_KEY_FILE", self.key_file());
+        command
     }
 
     /// `shanraq cluster` with these space-separated arguments.

@@ -3,9 +3,8 @@
 //! checks the unit and the test starts the unit's command as the unit's user.
 
 use super::clean_root::CleanRoot;
-use super::sample_data::{check_balance, create_transfer};
+use super::sample_data::{KEY_FILE, check_balance, create_transfer, run_readme};
 use anyhow::{Context, Result, bail, ensure};
-use e2e::guide;
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
@@ -33,11 +32,16 @@ pub fn test(earlier: &Path, package: &Path) -> Result<()> {
     fs::write(&config_file, &settings)?;
     let shanraq = |arguments: &[&str]| {
         let mut command = root.command("shanraq");
-        capture(command.args(arguments).env("SHANRAQ_ADDRESS", &address))
+        capture(
+            command
+                .args(arguments)
+                .env("SHANRAQ_ADDRESS", &address)
+                .env("SHANRAQ_KEY_FILE", KEY_FILE),
+        )
     };
 
     let node = Service::start(&root)?;
-    guide::run_readme(&mut Command::new("bash"), &address)?;
+    run_readme(&mut Command::new("bash"), &address, &root.outside_path(KEY_FILE))?;
     let old_version = installed_version(&root)?;
     root.apt(&["install", &package])?;
     let new_version = installed_version(&root)?;

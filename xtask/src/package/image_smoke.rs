@@ -1,9 +1,8 @@
 //! Tests the container image with hardened settings. The node must work with only its volume writable, become
 //! healthy, stop on SIGTERM and keep its ledger across a restart.
 
-use super::sample_data::{check_balance, create_transfer};
+use super::sample_data::{KEY_FILE, check_balance, create_transfer, run_readme};
 use anyhow::{Result, ensure};
-use e2e::guide;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use tooling::process::{capture, run};
@@ -33,7 +32,13 @@ pub fn test(image: &str) -> Result<()> {
     start.args(["--ulimit", "nproc=1024:1024"]);
     run(start.arg(image))?;
     let shanraq = |arguments: &[&str]| {
-        let mut command = podman(&["exec", name, "/usr/bin/shanraq"]);
+        let mut command = podman(&[
+            "exec",
+            "--env",
+            &format!("SHANRAQ_KEY_FILE={KEY_FILE}"),
+            name,
+            "/usr/bin/shanraq",
+        ]);
         capture(command.args(arguments))
     };
     wait_until_healthy(name)?;
@@ -41,7 +46,8 @@ pub fn test(image: &str) -> Result<()> {
     let process_id = capture(&mut podman(&["inspect", "--format", "{{.State.Pid}}", name]))?;
     let mut bash = Command::new("nsenter");
     bash.args(["--net", "--target", process_id.trim(), "bash"]);
-    guide::run_readme(&mut bash, guide::DOCUMENTED_ADDRESS)?;
+    let key_file = format!("/proc/{}/root{KEY_FILE}", process_id.trim());
+    run_readme(&mut bash, e2e::guide::DOCUMENTED_ADDRESS, key_file.as_ref())?;
     stop(name)?;
     run(&mut podman(&["start", name]))?;
     wait_until_healthy(name)?;

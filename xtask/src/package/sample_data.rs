@@ -3,9 +3,22 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
+use std::path::Path;
+use std::process::Command;
 
 /// Runs `shanraq` with the given arguments next to the node, and returns its output.
 pub type ShanraqRunner<'a> = &'a dyn Fn(&[&str]) -> Result<String>;
+
+/// Where the package and the image write their administrator's key.
+pub const KEY_FILE: &str = "/var/lib/shanraq/administrator";
+
+/// Runs the README's example with the key that is in `key_file`.
+pub fn run_readme(bash: &mut Command, address: &str, key_file: &Path) -> Result<()> {
+    let (home, key) = (tempfile::tempdir()?, std::fs::read_to_string(key_file)?);
+    let header = format!("header = \"Authorization: Bearer {}\"\n", key.trim());
+    std::fs::write(home.path().join(".curlrc"), header)?;
+    e2e::guide::run_readme(bash.env("CURL_HOME", home.path()), address)
+}
 
 /// Creates a transfer of 12.50 EUR with the given id.
 pub fn create_transfer(shanraq: ShanraqRunner, id: u32) -> Result<()> {

@@ -1364,7 +1364,11 @@ class TransferResult(ResponseModel):
     """
     refused_by: str | None = None
     """
-    `limit` or `compliance`, if such a control refused the transfer. The id is then used up.
+    `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` leaves the id unused.
+    """
+    refused_field: str | None = None
+    """
+    With `card_number`: the field that holds it, such as `metadata.description`.
     """
 
 

@@ -161,6 +161,11 @@ pub trait LedgerPort {
     /// Fails if the request fails.
     fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError>;
 
+    /// The transfers that would be refused for a card number, each with its field. By default that is not known beforehand.
+    fn refused_fields(&mut self, _transfers: &[NewTransfer]) -> BTreeMap<TransferId, String> {
+        BTreeMap::new()
+    }
+
     /// Makes the transfers with a hit wait for review, and returns those that must not be sent. By default there are none.
     ///
     /// # Errors

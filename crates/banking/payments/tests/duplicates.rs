@@ -123,7 +123,7 @@ fn among_equal_rows_the_one_with_the_paid_text_is_the_duplicate() {
 }
 
 #[test]
-fn undated_row_matches_others_for_seven_days_and_itself_forever() {
+fn undated_row_matches_others_for_seven_days_and_then_only_itself_in_the_same_file() {
     let mut bank = TestBank::new();
     assert_eq!(bank.import_csv("", &[("A", 1, 10, "Rent")]), "ACSC");
     bank.ledger.advance_to("2026-11-29T06:00Z");
@@ -131,10 +131,11 @@ fn undated_row_matches_others_for_seven_days_and_itself_forever() {
     assert_eq!(bank.import_csv("2026-11-29", &[("B", 1, 10, "Rent")]), "AM05");
     bank.ledger.advance_to("2026-11-30T06:00Z");
     assert_eq!(bank.import_csv("", &[("B", 1, 10, "Rent")]), "ACSC");
-    // The first row is paid under its own id, so it must not claim the transfer that matches the second.
+    assert_eq!(bank.import_csv("", &[("A", 1, 10, "Rent")]), "again");
+    // In another file, the first row may be next month's.
     assert_eq!(
-        bank.import_csv("", &[("A", 1, 10, "Rent"), ("C", 1, 10, "Rent")]),
-        "again AM05"
+        bank.import_csv("", &[("A", 1, 10, "Rent"), ("C", 2, 20, "Power")]),
+        "AM05 ACSC"
     );
 }
 

@@ -197,9 +197,52 @@ impl LedgerPort for GrpcPort {
                 .create_transfers(request_with_metadata(request, wire::IMPORT_LOCK, holder))
                 .await
         });
-        let results = reply.map_err(port_error)?.results;
+        let has_card_number = |error: &Error| {
+            error
+                .downcast_ref()
+                .is_some_and(|it: &CallFailed| it.error_code == CARD_NUMBER)
+        };
+        let results = match reply {
+            // A payment that is sent alone gets an error instead of a result.
+            Err(error) if transfers.len() == 1 && has_card_number(&error) => vec![proto::TransferResult {
+                result: proto::CreateTransferResult::IdAlreadyFailed.into(),
+                reason: proto::CreateTransferResult::IdAlreadyFailed.into(),
+                ..Default::default()
+            }],
+            reply => reply.map_err(port_error)?.results,
+        };
         let replies = results.iter().map(convert::result_from_wire);
         replies.collect::<Result<_, _>>().map_err(invalid_response)
+    }
+
+    /// Only the node knows which fields are exempt, so it previews each payment that seems to have a card number.
+    fn refused_fields(
+        &mut self,
+        transfers: &[NewTransfer],
+    ) -> std::collections::BTreeMap<TransferId, String> {
+        let refused_field = |NewTransfer { transfer, metadata }: &NewTransfer| {
+            let metadata = metadata
+                .as_ref()
+                .filter(|it| card_numbers::contains_in_json(it.as_bytes()))?;
+            let preview = serde_json::json!({
+                "debit_account_id": transfer.debit_account_id.0.to_string(),
+                "credit_account_id": transfer.credit_account_id.0.to_string(),
+                "amount": transfer.amount.0.to_string(),
+                "ledger": transfer.ledger.0,
+                "code": transfer.code.0,
+                "metadata": serde_json::from_str::<serde_json::Value>(metadata).ok()?,
+            });
+            let error = self
+                .remote()
+                .rest
+                .query("/v1/transfers/preview", &preview)
+                .err()?;
+            let problem =
+                crate::admin_client::AdminClient::problem(&error).filter(|it| it["code"] == CARD_NUMBER)?;
+            let (field, _) = problem["detail"].as_str()?.split_once(" holds a card number")?;
+            Some((transfer.id, field.to_owned()))
+        };
+        transfers.iter().filter_map(refused_field).collect()
     }
 
     fn lookup_accounts(&mut self, ids: &[AccountId]) -> Result<Vec<Account>, PortError> {
@@ -458,6 +501,8 @@ impl StatementPort for GrpcPort {
         })
     }
 }
+
+const CARD_NUMBER: &str = "API-0070";
 
 fn port_error(error: Error) -> PortError {
     let is_denied = error.is::<PermissionDenied>();

@@ -14,7 +14,7 @@ struct Group {
 #[rustfmt::skip]
 const GROUPS: &[Group] = &[
     Group { name: "node", about: "Check and maintain a node: its configuration, data keys, journal and SQL tables",
-        members: &["doctor", "health", "config", "confirm-clock", "keys", "verify", "inspect", "drill", "migrate", "journal", "projection", "parquet"] },
+        members: &["doctor", "health", "config", "check-upgrade", "confirm-clock", "keys", "verify", "inspect", "drill", "migrate", "journal", "projection", "parquet"] },
     Group { name: "account", about: "Create, find and freeze accounts, and show their balances and statements",
         members: &["statement"] },
     Group { name: "ledger", about: "Set currencies, check the trial balance, reconcile accounts and close periods",

@@ -179,6 +179,7 @@ impl Trail {
         {
             let settings = controls_state::AuditSettings {
                 enabled: true,
+                durable_reads: self.node.controls().has_safe_defaults(),
                 ..Default::default()
             };
             let restarts_log = false;

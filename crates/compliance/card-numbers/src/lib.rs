@@ -9,12 +9,14 @@
 #![deny(missing_docs)]
 
 mod context;
+mod fields;
 mod fold;
 mod iban;
 mod json;
 mod number;
 mod scan;
 
+pub use fields::fields_in_metadata;
 pub use json::contains_in_json;
 pub use number::{CardNumber, ParseError, parse};
 
@@ -69,6 +71,6 @@ pub fn redact(text: &str) -> Cow<'_, str> {
 #[doc(hidden)]
 pub fn fuzz_text(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    let _ = (contains_in_json(bytes), parse(&text));
+    let _ = (fields_in_metadata(bytes), parse(&text));
     assert_eq!(contains(&text), redact(&text) != text);
 }

@@ -85,8 +85,24 @@ impl LiveMonitor {
             let limit = ADDITIONS_PER_INTERVAL.min(cases.vacancies);
             alerts.extend(cases.take_additions(limit));
         }
+        alerts.retain(|it| !is_cited_for_account(compliance, it));
         alerts
     }
+}
+
+/// Whether an alert about a customer only repeats a case from before owners were customers.
+fn is_cited_for_account(compliance: &Compliance, alert: &Alert) -> bool {
+    let case = alert
+        .customer
+        .and_then(|_| compliance.latest_case(&case_key(alert.rule, alert.account)));
+    case.is_some_and(|case| {
+        let cited: HashSet<&u128> = case.observations.iter().flat_map(|it| &it.transfers).collect();
+        alert.transfers.iter().all(|it| cited.contains(it))
+    })
+}
+
+fn case_key(rule: Rule, subject: u128) -> String {
+    format!("{} {subject}", rule.name())
 }
 
 impl Service {
@@ -369,11 +385,7 @@ fn finding(alert: &Alert, mask: CustomerMask) -> Finding {
     } else {
         "Account"
     };
-    let mut key = format!(
-        "{} {}",
-        alert.rule.name(),
-        alert.customer.unwrap_or(alert.account)
-    );
+    let mut key = case_key(alert.rule, alert.customer.unwrap_or(alert.account));
     let mut detail = format!("{subject} {}: {}", alert.account, alert.summary);
     if let Some(customer) = alert.customer {
         key += CUSTOMER_KEY_SUFFIX;

@@ -70,7 +70,10 @@ impl OpenCases {
 
 pub(crate) fn authentication(facts: &Facts) -> Verdict {
     let Some(users) = &facts.users else {
-        return verdict(Fail, "Every client has full access; see `shanraq access init`.");
+        return verdict(
+            Fail,
+            "There is no administrator, so the node's Unix user has full access; see `shanraq access init`.",
+        );
     };
     let (people, programs) = (users.people, users.service_accounts);
     (
@@ -110,11 +113,13 @@ pub(crate) fn two_person_approval(facts: &Facts) -> Verdict {
         return verdict(Off, "Two-person approval is off.");
     };
     let (approvers, ledgers) = (approval.approvers, approval.ledgers_with_limits);
+    let (unlimited, unconfirmed) = (approval.unlimited_ledgers, approval.unconfirmed_ledgers);
     let evidence = format!(
-        "Changes to access and controls need approval. Approvers who can log in: {approvers}, of at least 2. Ledgers in \
-         which large transfers also need it: {ledgers}."
+        "Changes to access and controls need approval. Approvers who can log in: {approvers}, of at least 2. Ledgers with \
+         a limit: {ledgers}. With a rule that sets no limit: {unlimited}. Without a limit since an upgrade, which \
+         nobody has confirmed: {unconfirmed}."
     );
-    fail_if(approvers < 2, evidence)
+    fail_if(approvers < 2 || unconfirmed > 0, evidence)
 }
 
 pub(crate) fn encryption_in_transit(facts: &Facts) -> Verdict {
@@ -158,8 +163,8 @@ pub(crate) fn card_numbers(facts: &Facts) -> Verdict {
         false => (Off, "only counted"),
     };
     let evidence = format!(
-        "Texts with a card number are {rule}. Since it started, the writer has accepted {} and refused {}.",
-        cards.accepted, cards.refused
+        "Texts with a card number are {rule}. Exempt fields: {}. Since it started, the writer has accepted {} and refused {}.",
+        cards.exempt_fields, cards.accepted, cards.refused
     );
     (status, evidence)
 }

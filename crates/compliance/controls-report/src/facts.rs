@@ -94,6 +94,8 @@ pub struct DataKeys {
 pub struct CardNumbers {
     /// Whether such text is refused now.
     pub are_refused: bool,
+    /// The fields in which they are stored nevertheless.
+    pub exempt_fields: usize,
     /// The texts that were only counted.
     pub accepted: u64,
     /// The texts that were refused.
@@ -131,6 +133,10 @@ pub struct Approval {
     pub approvers: usize,
     /// The ledgers in which large transfers need approval.
     pub ledgers_with_limits: usize,
+    /// The ledgers whose rule says that they have no limit.
+    pub unlimited_ledgers: usize,
+    /// The ledgers that have no limit because they had none before an upgrade.
+    pub unconfirmed_ledgers: usize,
 }
 
 /// The open cases of one kind.

@@ -114,6 +114,7 @@ impl<'a> Review<'a> {
         let height = block.height.0;
         if height == 1 {
             self.findings.shard = block.shard.0;
+            self.controls.begin_under(block.rules_version);
         }
         for entry in &block.entries {
             self.findings.replication.ends_at = entry.timestamp.0;
@@ -190,7 +191,8 @@ impl<'a> Review<'a> {
                     self.record_change(now, &command.encode());
                 }
                 if block.rules_version >= ledger::CONTROLS_SINCE {
-                    self.controls.record_access(&before, now, command, result);
+                    self.controls
+                        .record_access(&before, &self.access, now, command, result);
                 }
             }
             Command::Shard(step) => {

@@ -37,6 +37,7 @@ mod setup;
 mod shard_databases;
 pub mod system;
 mod upgrade;
+pub mod upgrade_check;
 mod versions;
 
 pub use apply::roll_out;

@@ -22,9 +22,6 @@ pub const ETCD_PASSWORD_FILE: &str = "etcd";
 const PATRONI_ETCD_PASSWORD_FILE: &str = "etcd-patroni";
 /// The file with the API key of the ledger's first administrator, in the format that the CLI reads.
 const ADMINISTRATOR_KEY_FILE: &str = "administrator";
-/// Marks a cluster that starts with its audit trail on. Older clusters lack it, because their previous binary would
-/// reject the setting.
-const AUDIT_MARKER_FILE: &str = "audit";
 /// Marks a cluster whose deposed regions rejoin by themselves unless the topology says otherwise.
 const REJOIN_MARKER_FILE: &str = "automatic-rejoin";
 
@@ -52,11 +49,8 @@ pub struct Secrets {
     /// The contents of the ledger's key file. It must be identical on all nodes, or they could not read each
     /// other's blocks.
     pub ledger_keys: String,
-    /// The API key of the ledger's first administrator. `None` if the ledger starts with authentication
-    /// disabled.
+    /// The API key of the ledger's first administrator. `None` for a cluster that an earlier release created without one.
     pub administrator_key: Option<String>,
-    /// Whether the ledger starts with its audit trail on.
-    pub enables_audit: bool,
     /// The CA bundle that verifies an external PostgreSQL.
     pub postgres_ca: Option<String>,
     /// The default of `link.automatic_rejoin`.
@@ -120,7 +114,6 @@ impl Secrets {
                 )?),
                 false => None,
             },
-            enables_audit: directory.join(AUDIT_MARKER_FILE).exists(),
             postgres_ca: None,
             enables_rejoin: directory.join(REJOIN_MARKER_FILE).exists(),
             certificates: None,
@@ -139,7 +132,7 @@ impl Secrets {
         directory: &Path,
         now: SystemTime,
     ) -> Result<(Self, Vec<&'static str>), TopologyError> {
-        let is_new_cluster = !directory.join("superuser").exists() && !topology.is_loopback();
+        let is_new_cluster = !directory.join("superuser").exists();
         make_directory(directory)?;
         let postgres_ca = topology
             .postgres
@@ -148,7 +141,7 @@ impl Secrets {
             .transpose()?;
         let ca_directory = directory.join(CA_DIRECTORY);
         let has_certificates = ca_directory.exists();
-        let default_mode = match has_certificates || is_new_cluster {
+        let default_mode = match has_certificates || is_new_cluster && !topology.is_loopback() {
             true => TlsMode::On,
             false => TlsMode::Off,
         };
@@ -161,9 +154,6 @@ impl Secrets {
         };
         if is_new_cluster {
             load_or_generate_admin_key(&directory.join(ADMINISTRATOR_KEY_FILE))?;
-        }
-        if !directory.join("superuser").exists() {
-            write_secret(&directory.join(AUDIT_MARKER_FILE), "on")?;
             write_secret(&directory.join(REJOIN_MARKER_FILE), "on")?;
         }
         let (mut secrets, mut created) = Self::open(directory)?;

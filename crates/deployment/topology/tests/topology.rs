@@ -312,32 +312,28 @@ fn a_larger_host_gets_its_connections_and_workers() {
 }
 
 #[test]
-fn only_a_new_cluster_starts_with_the_audit_trail_on() {
-    let enables_audit = |directory: &std::path::Path| {
+fn every_new_cluster_starts_with_an_administrator_even_on_loopback() {
+    let has_administrator = |directory: &std::path::Path| {
         let mut topology = three_hosts();
+        for (number, host) in (1..).zip(&mut topology.hosts) {
+            host.address = std::net::IpAddr::from([127, 0, 0, number]).into();
+        }
         let (secrets, _) = Secrets::open_for(&mut topology, directory, SystemTime::now()).unwrap();
         let machine = topology::Machine {
             memory_bytes: 32 << 30,
             disk_bytes: 512 << 30,
         };
         let files = topology::render(&topology, &topology.hosts[0], machine, &secrets);
-        let node = files
-            .iter()
-            .find(|file| file.path.ends_with("node.toml"))
-            .unwrap();
-        let config: toml::Table = toml::from_str(&node.text).unwrap();
-        config
-            .get("access")
-            .and_then(|access| access.get("enable_audit")?.as_bool())
+        let node = files.iter().find(|file| file.path.ends_with("node.toml"));
+        node.unwrap().text.contains("\nadministrator = ")
     };
     let folder = tempfile::tempdir().unwrap();
     let (new, existing) = (folder.path().join("new"), folder.path().join("existing"));
-    assert_eq!(enables_audit(&new), Some(true));
-    assert!(new.join("audit").exists());
-    assert_eq!(enables_audit(&new), Some(true), "a second rendering is the same");
-    // The previous binary of an existing cluster would reject the key, whatever its value.
+    assert!(has_administrator(&new));
+    assert!(has_administrator(&new), "a second rendering is the same");
+    // Its operator decides when its clients need keys.
     Secrets::open(&existing).unwrap();
-    assert_eq!(enables_audit(&existing), None);
+    assert!(!has_administrator(&existing));
     assert!(new.join("automatic-rejoin").exists() && !existing.join("automatic-rejoin").exists());
 }
 

@@ -131,6 +131,7 @@ impl Controls {
             Action::Audit(batch) => self.audit.record_batch(now, batch),
             Action::AuditIntents(action) => self.apply_intent_action(*action),
             Action::Notarize { .. } => {}
+            Action::AdoptDefaults { ledgers_in_use } => self.adopt_defaults(access, now, ledgers_in_use),
             Action::EndReview {
                 proposal,
                 is_released,
@@ -221,6 +222,8 @@ impl Controls {
             Setting::Approval(rules) if rules.as_ref() == self.approval() => return,
             Setting::Approval(rules) => {
                 let was_off = std::mem::replace(&mut self.approval, rules.clone().map(Arc::new)).is_none();
+                Arc::make_mut(&mut self.unconfirmed_ledgers)
+                    .retain(|ledger| rules.as_ref().is_some_and(|it| !it.amounts.contains_key(ledger)));
                 if rules.is_none() {
                     self.external = Default::default();
                 } else if was_off {

@@ -131,6 +131,11 @@ pub enum Action {
         /// Whether its transfers are sent next. Otherwise a hit was confirmed, or the review has expired or is outdated.
         is_released: bool,
     },
+    /// Gives an upgraded ledger the [safe defaults](crate::Controls::has_safe_defaults).
+    AdoptDefaults {
+        /// The ledgers that have accounts on any shard.
+        ledgers_in_use: std::collections::BTreeSet<u32>,
+    },
 }
 
 /// A way to change access without a second person.
@@ -174,9 +179,10 @@ impl Command {
             | Action::OpenCase { .. }
             | Action::Suspend { .. }
             | Action::StartLog(_)
+            | Action::AdoptDefaults { .. }
             | Action::AuditIntents(_)
             | Action::Audit(_) => true,
-            // A new cluster turns its own audit trail on.
+            // A node turns the audit trail on if its configuration asks for that.
             Action::Set(Setting::Audit { .. }) => self.actor == 0,
             Action::Compliance(action) => action.is_from_system(),
             Action::Privacy(action) => action.is_from_system(),
@@ -192,7 +198,8 @@ impl Command {
             Action::Compliance(
                 ComplianceAction::Freeze { is_added: true, .. }
                 | ComplianceAction::FreezeCustomer { is_added: true, .. },
-            ) => crate::FAIL_CLOSED_SINCE,
+            )
+            | Action::AdoptDefaults { .. } => crate::FAIL_CLOSED_SINCE,
             Action::Compliance(ComplianceAction::FreezeCustomer { .. }) => ledger::PARTIES_SINCE,
             Action::Compliance(ComplianceAction::LowerOverdraft { .. }) => ledger::OVERDRAFTS_SINCE,
             Action::Compliance(ComplianceAction::ConfirmHit { customers, .. }) if !customers.is_empty() => {

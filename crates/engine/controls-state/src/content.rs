@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The item of the policies. Every proposal depends on it, because the maker was authorized by them.
 pub(crate) const POLICIES_ITEM: &str = "policies";
 pub(crate) const APPROVAL_ITEM: &str = "approval rules";
+pub(crate) const AUDIT_ITEM: &str = "audit settings";
 /// Settings with these prefixes only record facts about a user.
 const MARKER_PREFIXES: [&str; 3] = ["had_credential.", "linked_explicitly.", "provisioned_by_officer."];
 
@@ -129,7 +130,7 @@ impl Setting {
     pub fn item(&self) -> String {
         match self {
             Self::Approval(_) => APPROVAL_ITEM.to_owned(),
-            Self::Audit { .. } => "audit settings".to_owned(),
+            Self::Audit { .. } => AUDIT_ITEM.to_owned(),
             Self::Compliance(setting) => setting.item(),
             Self::Privacy(setting) => setting.item(),
             Self::Allow(operation) => operation.difference.item.clone(),
@@ -147,7 +148,8 @@ impl Setting {
             Self::Compliance(
                 ComplianceSetting::ClearHit { status: Some(_), .. }
                 | ComplianceSetting::UnfreezeCustomer { order: Some(_), .. },
-            ) => crate::FAIL_CLOSED_SINCE,
+            )
+            | Self::Privacy(PrivacySetting::CardNumberExemptions(_)) => crate::FAIL_CLOSED_SINCE,
             Self::Compliance(setting) if setting.needs_accounting_rules() => {
                 crate::compliance::ACCOUNTING_SINCE
             }

@@ -19,6 +19,7 @@ mod command;
 pub mod compliance;
 mod content;
 pub mod contract;
+mod defaults;
 mod ended_keys;
 mod events;
 mod lifetime_caps;
@@ -58,7 +59,8 @@ pub const APPROVER: &str = "approver";
 /// The first rules version with a time zone.
 pub const TIME_ZONE_SINCE: u32 = 9;
 
-/// The rules version from which every freeze is an order of its own, and a clearance depends on its case's status.
+/// The first rules version with [safe defaults](Controls::has_safe_defaults). From it, every freeze is an order of its own,
+/// and a clearance depends on its case's status.
 pub const FAIL_CLOSED_SINCE: u32 = 11;
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -71,6 +73,8 @@ pub struct Controls {
     revision: u64,
     /// `None` while approval is off.
     approval: Option<Arc<ApprovalRules>>,
+    unconfirmed_ledgers: Arc<BTreeSet<u32>>,
+    has_safe_defaults: bool,
     proposals: Map<u64, Arc<Proposal>>,
     last_proposal: u64,
     approval_log: approval_log::ApprovalLog,

@@ -16,11 +16,11 @@ use std::fmt;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ApprovalRules {
-    /// The rules, by ledger.
+    /// The rules, by ledger. See [`Controls::amount_rule`] for the other ledgers.
     pub amounts: BTreeMap<u32, AmountRule>,
 }
 
-/// The limits in one ledger, in its smallest unit.
+/// The limits in one ledger, in its smallest unit. A rule without any says that the ledger has no limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AmountRule {
@@ -32,6 +32,21 @@ pub struct AmountRule {
     /// The names of the users to whom the rule does not apply.
     pub exempt: BTreeSet<String>,
 }
+
+impl AmountRule {
+    /// Whether one person may move any amount.
+    #[must_use]
+    pub fn is_unlimited(&self) -> bool {
+        self.amount_max.is_none() && self.daily_total_max.is_none()
+    }
+}
+
+/// What applies in a ledger without a rule.
+static EVERY_TRANSFER: AmountRule = AmountRule {
+    amount_max: Some(0),
+    daily_total_max: None,
+    exempt: BTreeSet::new(),
+};
 
 /// Why a request needs approval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -209,6 +224,14 @@ pub(crate) fn commitment(events: &Events<Transfer>, index: usize) -> Transfer {
     }
 }
 
+/// Whether the monitoring probe moves its own units between its own accounts.
+fn is_probe_round(maker: &str, transfer: &Transfer) -> bool {
+    maker == access_state::PROBE
+        && transfer.ledger == access_state::PROBE_LEDGER
+        && access_state::is_probe_account(transfer.debit_account_id)
+        && access_state::is_probe_account(transfer.credit_account_id)
+}
+
 #[inline]
 fn renewal_at(events: &Events<Transfer>, index: usize) -> Option<Renewal> {
     let is_hold = events.events[index].flags.contains(TransferFlags::PENDING);
@@ -302,6 +325,22 @@ impl Controls {
         Ok(reason)
     }
 
+    /// The rule in force in a ledger. One that has no rule needs approval for every transfer, unless it is
+    /// [unconfirmed](Self::unconfirmed_ledgers). Ledger 0 cannot have accounts.
+    #[must_use]
+    pub fn amount_rule(&self, ledger: u32) -> Option<&AmountRule> {
+        let is_closed = self.has_safe_defaults && ledger != 0 && !self.unconfirmed_ledgers.contains(&ledger);
+        let stated = self.approval()?.amounts.get(&ledger);
+        stated.or(is_closed.then_some(&EVERY_TRANSFER))
+    }
+
+    /// Whether any transfers can need approval.
+    #[must_use]
+    pub fn has_amount_rules(&self) -> bool {
+        self.approval()
+            .is_some_and(|rules| self.has_safe_defaults || !rules.amounts.is_empty())
+    }
+
     /// The indexes of the transfers to which a rule applies, each with its rule.
     fn limited_transfers<'a>(
         &'a self,
@@ -313,8 +352,10 @@ impl Controls {
         let name = access.actor(actor).map_or("", |user| &user.name);
         (0..events.events.len()).filter_map(move |index| {
             let transfer = commitment(events, index);
-            let rule = self.approval()?.amounts.get(&transfer.ledger.0)?;
+            let rule = self.amount_rule(transfer.ledger.0)?;
             let is_limited = transfer.amount.0 > 0
+                && !rule.is_unlimited()
+                && !(self.has_safe_defaults && is_probe_round(name, &transfer))
                 && !rule.exempt.contains(name)
                 && !self.is_approved_payment(now, actor, events, index);
             is_limited.then_some((index, rule))
@@ -399,14 +440,16 @@ impl Controls {
         }
     }
 
-    /// Records access changes. `before` is the state to which they were applied.
+    /// Records access changes, which have turned `before` into `after`.
     pub fn record_access(
         &mut self,
         before: &Access,
+        after: &Access,
         now: TimestampNs,
         command: &access_state::Command,
         result: ChangeResult,
     ) {
+        self.start_audit_trail_if_secured(after);
         let permit = self.take_permit(GuardedCommand::Access(command));
         let has_split_secret = matches!(
             permit.as_deref(),
@@ -489,7 +532,7 @@ fn is_protected(access: &Access, actor: u64, change: &Change) -> bool {
 impl fmt::Display for Reason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
-            Self::Amount => "the amount is above the ledger's approval limit",
+            Self::Amount => "the amount is above the ledger's approval limit, or the ledger has no rule",
             Self::DailyTotal => "the maker's total for the day would be above the ledger's approval limit",
             Self::Review => "the bank's controls require it",
             Self::ProtectedChange => "changes to access, keys and settings are protected",
@@ -508,6 +551,12 @@ impl fmt::Display for ApprovalRules {
                 if let Some(limit) = limit {
                     write!(formatter, "\nledger {ledger}: {name} above {limit} minor units")?;
                 }
+            }
+            if rule.is_unlimited() {
+                write!(
+                    formatter,
+                    "\nledger {ledger}: no limit, so one person moves any amount"
+                )?;
             }
             for name in &rule.exempt {
                 write!(formatter, "\nledger {ledger}: {name} is exempt")?;

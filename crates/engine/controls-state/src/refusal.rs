@@ -180,6 +180,7 @@ impl Controls {
                 self.case_to_suspend(now, *kind, subject, suspension).is_some(),
                 Refusal::Duplicate,
             ),
+            Action::AdoptDefaults { .. } => require(!self.has_safe_defaults, Refusal::Duplicate),
             Action::StartLog(_) => require(self.audit.log.is_none(), Refusal::Duplicate),
             Action::Audit(batch) => {
                 let last = self.audit.streams.get(&batch.stream);

@@ -51,6 +51,10 @@ struct Snapshot {
     recovery: Recovery,
     #[serde(default, skip_serializing_if = "ApprovalLog::is_empty")]
     approval_log: ApprovalLog,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_safe_defaults: bool,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    unconfirmed_ledgers: BTreeSet<u32>,
 }
 
 fn pairs<K: Ord + Clone, V: Clone>(map: &Map<K, V>) -> Vec<(K, V)> {
@@ -93,6 +97,8 @@ impl Controls {
             is_sharded: self.is_sharded,
             recovery: self.recovery.clone(),
             approval_log: self.approval_log.clone(),
+            has_safe_defaults: self.has_safe_defaults,
+            unconfirmed_ledgers: self.unconfirmed_ledgers().clone(),
         };
         serde_json::to_vec(&snapshot).expect("strings and numbers always serialize to JSON")
     }
@@ -124,6 +130,8 @@ impl Controls {
             is_sharded: it.is_sharded,
             recovery: it.recovery,
             approval_log: it.approval_log,
+            has_safe_defaults: it.has_safe_defaults,
+            unconfirmed_ledgers: Arc::new(it.unconfirmed_ledgers),
             suspension_ends: crate::suspensions::index(it.cases.iter()),
             cases: it.cases.into_iter().map(|it| (it.id, Arc::new(it))).collect(),
             audit: AuditState {

@@ -210,9 +210,8 @@ impl State {
     /// # Panics
     /// If [`State::can_activate_rules`] returns `false`.
     pub fn activate_rules(&mut self, version: u32) {
-        if version >= ledger::PARTIES_SINCE && version > self.rules_version() && self.last_timestamp().0 == 0
-        {
-            self.controls.begin_with_customers();
+        if version > self.rules_version() && self.last_timestamp().0 == 0 {
+            self.controls.begin_under(version);
         }
         self.ledger.follow_rules(version);
         self.usage.follow_rules(version);
@@ -285,7 +284,7 @@ impl State {
                 // Older snapshots do not hold the controls, so they must stay empty.
                 if self.rules_version() >= ledger::CONTROLS_SINCE {
                     self.controls
-                        .record_access(&before, first_timestamp, command, result);
+                        .record_access(&before, &self.access, first_timestamp, command, result);
                 }
                 if self.rules_version() >= controls_state::AUDIT_INTENTS_SINCE {
                     self.controls

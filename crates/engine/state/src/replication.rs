@@ -328,7 +328,8 @@ impl State {
                     access_state::Command::decode(&command).ok_or_else(|| invalid("access command"))?;
                 let before = self.access.clone();
                 let result = self.access.apply(at, &command);
-                self.controls.record_access(&before, at, &command, result);
+                self.controls
+                    .record_access(&before, &self.access, at, &command, result);
             }
             Update::Controls { at, command } => {
                 let command = decode_controls_command(&command)?;

@@ -87,8 +87,12 @@ fn log_in(state: &mut State, now: u64) -> String {
 
 /// A transfer may be 100, and a day's total 150.
 fn state_with_approval() -> State {
+    state_with_approval_under(ledger::RULES_VERSION)
+}
+
+fn state_with_approval_under(rules_version: u32) -> State {
     let mut state = State::default();
-    state.activate_rules(ledger::RULES_VERSION);
+    state.activate_rules(rules_version);
     let mut changes = Vec::new();
     for name in ["maker", "approver"] {
         let credential = Some(Credential {
@@ -262,4 +266,108 @@ fn single_sign_on_creates_tellers_but_no_privileged_user() {
         Some(Reason::ProtectedChange)
     );
     apply(&mut state, MINUTE, &Command::Access(sign_on("teller")));
+}
+
+fn payment_in(ledger: u32, amount: u128) -> Command {
+    let transfer = ledger::Transfer {
+        ledger: ledger::LedgerId(ledger),
+        ..fixtures::transfer(1, amount)
+    };
+    ledger_command(CommandBody::CreateTransfers(events(vec![transfer])))
+}
+
+#[test]
+fn a_ledger_without_a_rule_needs_approval_for_everything_but_zero() {
+    let state = through_snapshot(&mut state_with_approval());
+    for (ledger, amount, expected) in [
+        (1, 100, None),
+        (2, 1, Some(Reason::Amount)),
+        (2, 0, None),
+        (access_state::PROBE_LEDGER.0, 1, Some(Reason::Amount)),
+    ] {
+        assert_eq!(
+            requirement(&state, 10, &payment_in(ledger, amount)),
+            expected,
+            "{ledger}"
+        );
+    }
+}
+
+#[test]
+fn only_the_probe_passes_in_its_ledger_and_only_between_its_accounts() {
+    let mut state = state_with_approval();
+    let add_probe = access_state::Command {
+        actor: MAKER,
+        changes: vec![add_person(access_state::PROBE, &[])],
+    };
+    let exemption = Action::Exempt {
+        exception: Exception::Restore,
+        command: Some(add_probe.clone()),
+    };
+    apply(&mut state, 10, &control(0, exemption));
+    apply(&mut state, 11, &Command::Access(add_probe));
+    let probe = state.access().actor_by_name(access_state::PROBE).unwrap().number;
+    let [own, other] = access_state::probe_accounts(0);
+    for (actor, credit_account_id, expected) in [
+        (probe, other, None),
+        (probe, ledger::AccountId(2), Some(Reason::Amount)),
+        (MAKER, other, Some(Reason::Amount)),
+    ] {
+        let transfer = ledger::Transfer {
+            debit_account_id: own,
+            credit_account_id,
+            ledger: access_state::PROBE_LEDGER,
+            ..fixtures::transfer(1, 1)
+        };
+        let command = Command::Ledger(ledger::Command {
+            actor: ActorId(actor.into()),
+            body: CommandBody::CreateTransfers(events(vec![transfer])),
+        });
+        assert_eq!(requirement(&state, 12, &command), expected);
+    }
+}
+
+#[test]
+fn an_upgrade_leaves_only_the_ledgers_in_use_without_a_limit_until_they_get_a_rule() {
+    let mut state = state_with_approval_under(10);
+    assert_eq!(requirement(&state, 10, &payment_in(3, 1)), None);
+    state.activate_rules(ledger::RULES_VERSION);
+    let adoption = Action::AdoptDefaults {
+        ledgers_in_use: [1, 2].into(),
+    };
+    let by_a_user = control(MAKER, adoption.clone());
+    assert_eq!(
+        state.controls_refusal(TimestampNs(10), &by_a_user),
+        Some(Refusal::NotAllowed)
+    );
+    apply(&mut state, 10, &control(0, adoption.clone()));
+    let mut state = through_snapshot(&mut state);
+    assert_eq!(
+        state.controls_refusal(TimestampNs(11), &control(0, adoption)),
+        Some(Refusal::Duplicate)
+    );
+    assert_eq!(*state.controls().unconfirmed_ledgers(), [2].into());
+    assert!(state.controls().is_audit_enabled());
+    let needs_approval =
+        |state: &State, ledger| requirement(state, 5 * MINUTE, &payment_in(ledger, 101)).is_some();
+    assert_eq!(
+        [1, 2, 3].map(|it| needs_approval(&state, it)),
+        [true, false, true]
+    );
+
+    let rules = ApprovalRules {
+        amounts: [(2, AmountRule::default())].into(),
+    };
+    propose(
+        &mut state,
+        MINUTE,
+        &control(MAKER, Action::Set(Setting::Approval(Some(rules)))),
+    );
+    let session = log_in(&mut state, 2 * MINUTE);
+    apply(&mut state, 3 * MINUTE, &approval(&session));
+    assert!(state.controls().unconfirmed_ledgers().is_empty());
+    assert_eq!(
+        [1, 2, 3].map(|it| needs_approval(&state, it)),
+        [true, false, true]
+    );
 }

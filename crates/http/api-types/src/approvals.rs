@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 pub struct SetApprovalRules {
     /// Whether approval is on. Changes to access, keys and settings then always need it.
     pub enabled: bool,
-    /// The limits for transfers, at most one per ledger. Default: none.
+    /// The limits for transfers, at most one rule per ledger. In any other ledger, every transfer needs approval.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<Vec<NewAmountRule>>,
 }
 
-/// The limits in one ledger, in minor units. At least one is required.
+/// The limits in one ledger, in minor units. It needs a limit, or `unlimited`.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewAmountRule {
@@ -32,6 +32,9 @@ pub struct NewAmountRule {
     /// The names of service accounts to which the rule does not apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exempt: Option<Vec<ShortText>>,
+    /// Whether one person may move any amount.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unlimited: Option<bool>,
 }
 
 /// The approval rules.
@@ -41,6 +44,9 @@ pub struct ApprovalRulesInForce {
     pub enabled: bool,
     /// The limits for transfers, by ledger.
     pub rules: Vec<StoredAmountRule>,
+    /// The ledgers without a limit, because they were in use without a rule before an upgrade. A rule ends that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unconfirmed_ledgers: Vec<u32>,
     /// The names of the enabled people with the role approver.
     pub approvers: std::collections::BTreeSet<String>,
 }
@@ -60,6 +66,9 @@ pub struct StoredAmountRule {
     pub daily_total_max: Option<Decimal>,
     /// The names of service accounts to which the rule does not apply.
     pub exempt: Vec<String>,
+    /// Whether one person may move any amount.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unlimited: bool,
 }
 
 /// Something outside the ledger that waits for approval.

@@ -1,6 +1,6 @@
 //! Account keys, retention, legal holds and data subject requests.
 
-use crate::values::{Decimal, Id, List, Name, Note, Uint64};
+use crate::values::{Decimal, Id, List, Name, Note, ShortText, Uint64};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -41,8 +41,11 @@ pub struct PrivacyStatus {
     pub other_retention: Vec<String>,
     /// Ordered by name.
     pub legal_holds: Vec<StoredLegalHold>,
-    /// Whether text with a card number is refused. Otherwise it is only counted.
+    /// Whether text with a card number is refused. It is false only until a cluster activates rules version 11.
     pub refuses_card_numbers: bool,
+    /// The fields in which what looks like a card number is stored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub card_number_exemptions: Vec<String>,
 }
 
 /// How long each class of data is kept. Data cannot be erased during its period, and expires after it.
@@ -119,8 +122,13 @@ pub struct EnablePrivacy {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetCardNumberRule {
-    /// Whether the request is refused. Otherwise it is only counted.
-    pub refuse: bool,
+    /// Must be true, if it is given.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refuse: Option<bool>,
+    /// All fields in which what looks like a card number is stored, at most 64: `reference`, `account_number`, `aliases`,
+    /// `mapping`, `statement`, `metadata`, or one of its members, such as `metadata.order`. Default: unchanged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exempt_fields: Option<Vec<ShortText>>,
 }
 
 /// A legal hold. It needs an owner, accounts, or `everything`.

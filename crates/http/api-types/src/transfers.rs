@@ -301,9 +301,12 @@ pub struct TransferResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<names::TransferResult>")]
     pub reason: Option<String>,
-    /// `limit` or `compliance`, if such a control refused the transfer. The id is then used up.
+    /// `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` leaves the id unused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused_by: Option<String>,
+    /// With `card_number`: the field that holds it, such as `metadata.description`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused_field: Option<String>,
 }
 
 named_enum! {

@@ -76,8 +76,11 @@ fn parse_rules(
         let (field, problem) = match () {
             () if !body.enabled => ("", "must be left out while approval is off"),
             () if new.ledger == 0 => ("/ledger", "must not be 0"),
-            () if rule.amount_max.or(rule.daily_total_max).is_none() => {
-                ("", "needs amount_max or daily_total_max")
+            () if rule.is_unlimited() && new.unlimited != Some(true) => {
+                ("", "needs amount_max, daily_total_max or unlimited")
+            }
+            () if !rule.is_unlimited() && new.unlimited == Some(true) => {
+                ("/unlimited", "cannot be combined with a limit")
             }
             () if !rule.exempt.iter().all(is_service_account) => {
                 ("/exempt", "must name only existing service accounts")
@@ -103,6 +106,7 @@ fn rules_response(state: &ApiState, call: &Call) -> RestResult<ApprovalRulesInFo
         amount_max: rule.amount_max.map(Decimal),
         daily_total_max: rule.daily_total_max.map(Decimal),
         exempt: rule.exempt.iter().cloned().collect(),
+        unlimited: rule.is_unlimited(),
     };
     json_response(&ApprovalRulesInForce {
         enabled: controls.approval().is_some(),
@@ -112,6 +116,7 @@ fn rules_response(state: &ApiState, call: &Call) -> RestResult<ApprovalRulesInFo
             .flat_map(|rules| &rules.amounts)
             .map(stored)
             .collect(),
+        unconfirmed_ledgers: controls.unconfirmed_ledgers().iter().copied().collect(),
         approvers: access
             .actors()
             .filter(|user| controls_state::is_approver(user))

@@ -101,7 +101,7 @@ pub(crate) struct SetAudit {
     suspend_credential_s: Option<u32>,
     /// For how many seconds an intrusion rule suspends logins from a network. 0 is off. At most 86,400.
     suspend_network_s: Option<u32>,
-    /// Whether a read is answered only once its record is on a disk. Needs rules version 10.
+    /// Whether a read is answered only once its record is on a disk. It starts as true.
     durable_reads: Option<bool>,
     /// After how many days the search leaves out a record that no legal hold covers. 0 is never. At most 36,500. Needs rules version 10.
     search_days: Option<u32>,
@@ -205,12 +205,9 @@ fn at_most(max: u32, pointer: &str, number: Option<u32>) -> Result<Option<u32>, 
 
 async fn set(state: ApiState, call: Call, mut input: Input<SetAudit>) -> RestResult<AuditStatus> {
     let body: SetAudit = input.read(&state, &call).await?.parse()?;
-    let current = state
-        .gateway
-        .controls
-        .controls(call.auth_request())?
-        .audit_settings()
-        .clone();
+    let controls = state.gateway.controls.controls(call.auth_request())?;
+    let mut current = controls.audit_settings().clone();
+    current.durable_reads |= controls.has_safe_defaults() && !controls.is_audit_configured();
     let setting = Setting::Audit {
         settings: AuditSettings {
             enabled: body.enabled.unwrap_or(current.enabled),

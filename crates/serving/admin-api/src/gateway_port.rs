@@ -215,12 +215,7 @@ impl GatewayPort {
         let Some(plan) = self.plan.take().filter(|plan| !plan.is_empty()) else {
             return Ok(());
         };
-        let metadata = indexed(plan.iter().map(|new| &new.metadata));
-        let events = self.state.gateway.build_transfers(
-            plan.iter().map(|new| new.transfer).collect(),
-            metadata,
-            Vec::new(),
-        )?;
+        let events = self.payments(&plan);
         let step = self.step(UPLOAD, self.call.deadline);
         self.wait(
             async move {
@@ -233,15 +228,18 @@ impl GatewayPort {
         )
     }
 
-    fn authorized_payments(&mut self, transfers: &[NewTransfer]) -> Result<gateway::Payments, PortError> {
+    fn payments(&self, transfers: &[NewTransfer]) -> gateway::Payments {
         let metadata = indexed(transfers.iter().map(|new| &new.metadata));
-        let transfers: Vec<Transfer> = transfers.iter().map(|new| new.transfer).collect();
-        self.require_may_book(UPLOAD, &transfers)?;
-        let events = self
-            .state
+        let transfers = transfers.iter().map(|new| new.transfer).collect();
+        self.state
             .gateway
-            .build_transfers(transfers, metadata, Vec::new());
-        events.map_err(|error| self.fail(error.into()))
+            .build_transfers(transfers, metadata, Vec::new())
+    }
+
+    fn authorized_payments(&mut self, transfers: &[NewTransfer]) -> Result<gateway::Payments, PortError> {
+        let payments = self.payments(transfers);
+        self.require_may_book(UPLOAD, &payments.events)?;
+        Ok(payments)
     }
 
     /// Applies the policies of an operation to transfers, without booking them.
@@ -314,19 +312,26 @@ fn indexed<'a>(metadata: impl Iterator<Item = &'a Option<String>>) -> Vec<(u32, 
 
 impl LedgerPort for GatewayPort {
     fn create_accounts(&mut self, accounts: &[NewAccount]) -> Result<Vec<AccountReply>, PortError> {
-        let events = self.state.gateway.build_accounts(
-            accounts.iter().map(|new| new.account).collect(),
+        let input = (
+            Vec::from_iter(accounts.iter().map(|new| new.account)),
             indexed(accounts.iter().map(|new| &new.metadata)),
         );
-        let events = events.map_err(|error| self.fail(error.into()))?;
-        self.call("createAccounts", &events, |step, events| async move {
-            Ok(step
-                .gateway
-                .writes
-                .create_accounts(step.request(), events, None)
-                .await?
-                .into_inner())
-        })
+        self.call(
+            "createAccounts",
+            &input,
+            |step, (accounts, metadata)| async move {
+                let events = step
+                    .gateway
+                    .build_accounts(step.request().deadline, accounts, metadata)
+                    .await?;
+                Ok(step
+                    .gateway
+                    .writes
+                    .create_accounts(step.request(), events, None)
+                    .await?
+                    .into_inner())
+            },
+        )
     }
 
     fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError> {
@@ -344,6 +349,16 @@ impl LedgerPort for GatewayPort {
         self.may_have_booked |=
             replies.is_ok() || self.last_error.as_ref().is_some_and(ApiError::is_outcome_unknown);
         replies
+    }
+
+    fn refused_fields(&mut self, transfers: &[NewTransfer]) -> BTreeMap<TransferId, String> {
+        let is_suspect = |new: &&NewTransfer| {
+            new.metadata
+                .as_ref()
+                .is_some_and(|it| card_numbers::contains_in_json(it.as_bytes()))
+        };
+        let suspects = Vec::from_iter(transfers.iter().filter(is_suspect).cloned());
+        self.payments(&suspects).refused_fields()
     }
 
     fn hold_for_review(

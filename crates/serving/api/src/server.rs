@@ -80,8 +80,7 @@ impl Api {
 pub struct Listeners {
     /// For clients, and for members that know no member address.
     pub api: TcpListener,
-    /// For members only, which identify the original caller of each forwarded request. While authentication
-    /// is disabled, anything that reaches this listener is trusted.
+    /// For members only, which identify the original caller of each forwarded request.
     pub members: Option<TcpListener>,
 }
 
@@ -238,10 +237,10 @@ async fn run(
     let mut tasks = AsyncTasks::new(&config.tasks);
     state.start_recording_activity(&mut tasks);
     if !config.is_read_only {
+        state.gateway.controls.start_upgrade(&mut tasks).await;
         crate::service::readiness::start_watching_problems(&state, &mut tasks);
         state.start_audit_tasks(&mut tasks);
         state.gateway.controls.start_compliance_tasks(&mut tasks);
-        state.gateway.controls.start_activating_rules(&mut tasks);
         state.start_control_checks(&mut tasks);
         state.start_reporting_failures(&mut tasks);
         if config.fencing.writer_refusal != Some(WriterRefusal::CopiedDirectory) {

@@ -80,6 +80,15 @@ pub(crate) struct EventResult {
     reason: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     refused_by: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refused_field: Option<String>,
+}
+
+impl EventResult {
+    pub(crate) fn with_refused_field(mut self, field: Option<&str>) -> Self {
+        self.refused_field = field.map(str::to_owned);
+        self
+    }
 }
 
 /// `id` is given only if the client did not choose it.
@@ -92,6 +101,7 @@ pub(crate) fn account_result(reply: &AccountReply, id: Option<u128>) -> EventRes
         credit_account: None,
         reason: None,
         refused_by: None,
+        refused_field: None,
     }
 }
 
@@ -110,6 +120,7 @@ pub(crate) fn transfer_result(
         credit_account: (is_applied && !notes.hides_credit).then(|| totals(&reply.credit)),
         reason: reply.reason.map(|reason| reason.name()),
         refused_by: notes.refused_by.map(ledger::Control::name),
+        refused_field: None,
     }
 }
 

@@ -247,6 +247,13 @@ impl Request<'_> {
         }
     }
 
+    /// Names every transfer of a large write, because the history will not show which ones it had.
+    pub(crate) fn note_unbooked(&self) {
+        if let Some(notes) = &self.caller.audit_notes {
+            notes.lock().name_unbooked(|_| None);
+        }
+    }
+
     /// An unknown name is not recorded, because it may be a mistyped password.
     pub(crate) fn note_user(&self, access: &Access, name: &str) {
         self.note(
@@ -371,9 +378,7 @@ impl Enforcer {
     #[boxed]
     pub async fn sync_records_for_read(&self) -> Result<(), AuthError> {
         if self.trail.syncs_before_reads() {
-            let trail = self.trail.clone();
-            let synced = tokio::task::spawn_blocking(move || trail.sync_for_read()).await;
-            synced.map_err(|_| AuthError::Internal)??;
+            self.read_flushes.wait(&self.trail).await?;
         }
         Ok(())
     }

@@ -96,10 +96,8 @@ impl Enforcer {
         let member_proof = headers.remove(MEMBER_PROOF_HEADER);
         let is_member = member_proof
             .is_some_and(|proof| is_one_of(&self.authenticator.get().member_proofs, proof.as_bytes()));
-        // While authentication is disabled, anything that reaches the members' listener is trusted.
-        let is_trusted = is_member || listener == ListenerKind::Members && !access.requires_authentication();
         let mut caller = match actor {
-            Some(actor) if is_trusted => Caller {
+            Some(actor) if is_member => Caller {
                 is_forwarded: true,
                 ..Caller::new(
                     forwarded_identity(&access, &actor, key.as_ref(), token.as_ref())?,

@@ -136,10 +136,7 @@ impl Enforcer {
     /// Whether any transfers can need approval.
     #[must_use]
     pub fn has_amount_rules(&self) -> bool {
-        self.node
-            .controls()
-            .approval()
-            .is_some_and(|rules| !rules.amounts.is_empty())
+        self.node.controls().has_amount_rules()
     }
 
     pub(crate) fn may_see(&self, caller: &Caller, proposal: &Proposal) -> bool {

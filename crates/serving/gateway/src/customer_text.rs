@@ -3,17 +3,15 @@
 
 use crate::accounts::account_ids;
 use crate::writes::effects::resolves_hold;
+use crate::writes::retried_metadata::{is_same_text, stored_accounts};
 use crate::writes::stated_texts::{Payments, StatedText};
 use crate::{AuthError, Enforcer};
-use controls_state::compliance::{ComplianceAction, ComplianceSetting};
 use controls_state::contract::PersonalData;
-use controls_state::privacy::{PrivacyAction, PrivacySetting};
-use controls_state::{Action, Setting};
 use ledger::envelope::{Envelope, HEADERS_SINCE};
 use ledger::{Account, AccountId, EventMetadata, Events, Transfer, TransferId};
 use node::{PlainText, RequestBody};
 use payment_view::StatedPayment;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
@@ -57,35 +55,33 @@ fn text_owners(legs: &[Transfer], is_destroyed: impl Fn(AccountId) -> bool) -> V
     accounts.take(node::ACCOUNTS_PER_TEXT_MAX).collect()
 }
 
-fn has_card_number(stated: &StatedPayment) -> bool {
-    match stated.flat() {
-        // Most texts have no run of digits, which one pass over all members shows.
-        Some(_) if !card_numbers::may_contain(stated.json()) => false,
-        Some(mut members) => {
-            members.any(|(key, text)| card_numbers::contains(key) || card_numbers::contains(text))
-        }
-        None => card_numbers::contains_in_json(stated.json().as_bytes()),
-    }
-}
-
 impl Enforcer {
     /// Builds accounts with their metadata encrypted. `metadata` is compact JSON, in ascending index order.
     ///
     /// # Errors
-    /// [`AuthError::CardNumber`].
-    pub fn build_accounts(
+    /// [`AuthError::CardNumber`], unless the account exists with that metadata.
+    pub async fn build_accounts(
         &self,
+        deadline: Instant,
         events: Vec<Account>,
         metadata: Vec<(u32, String)>,
     ) -> Result<Events<Account>, AuthError> {
-        let texts = metadata.into_iter().map(|(index, json)| {
-            let position = (events.len() > 1).then_some(index);
-            Ok((
-                index,
-                self.checked_text(Some(&StatedPayment::read(json)), None, position)?,
-            ))
-        });
-        let texts = texts.collect::<Result<_, AuthError>>()?;
+        let mut texts = Vec::with_capacity(metadata.len());
+        for (index, json) in metadata {
+            let stated = StatedPayment::read(json);
+            let text = self.plain_text(Some(&stated), None);
+            if let Some(field) = self.refused_field(Some(&stated), None) {
+                let id = [events[index as usize].id.0];
+                let stored = Box::pin(self.await_read(deadline, stored_accounts(&self.node, &id))).await?;
+                if !stored.values().any(|it| is_same_text(&it.text, &text)) {
+                    return Err(AuthError::CardNumber(match events.len() {
+                        1 => field,
+                        _ => format!("{field} at index {index}"),
+                    }));
+                }
+            }
+            texts.push((index, text));
+        }
         Ok(self.with_encrypted_texts(events, texts))
     }
 
@@ -114,16 +110,14 @@ impl Enforcer {
         Events { events, metadata }
     }
 
-    /// Like [`Self::build_accounts`], for transfers, which may have references.
-    ///
-    /// # Errors
-    /// [`AuthError::CardNumber`].
+    /// Like [`Self::build_accounts`], for transfers, which may have references. The write refuses those with a card number.
+    #[must_use]
     pub fn build_transfers(
         &self,
         transfers: Vec<Transfer>,
         metadata: Vec<(u32, String)>,
         references: Vec<(u32, String)>,
-    ) -> Result<Payments, AuthError> {
+    ) -> Payments {
         let stated = metadata
             .into_iter()
             .map(|(index, json)| (index, StatedPayment::read(json)));
@@ -131,17 +125,16 @@ impl Enforcer {
     }
 
     /// Like [`Self::build_transfers`], for metadata that was read already.
-    ///
-    /// # Errors
-    /// [`AuthError::CardNumber`].
+    #[must_use]
     pub fn build_payments(
         &self,
         events: Vec<Transfer>,
         stated: Vec<(u32, StatedPayment)>,
         references: Vec<(u32, String)>,
-    ) -> Result<Payments, AuthError> {
+    ) -> Payments {
         let (mut plaintexts, mut texts) =
             (Vec::with_capacity(stated.len()), Vec::with_capacity(stated.len()));
+        let mut card_numbers = BTreeMap::new();
         let (mut stated, mut references) = (stated.into_iter().peekable(), references.into_iter().peekable());
         while let Some(index) = [stated.peek().map(|it| it.0), references.peek().map(|it| it.0)]
             .into_iter()
@@ -150,39 +143,27 @@ impl Enforcer {
         {
             let own = stated.next_if(|it| it.0 == index).map(|(_, it)| Arc::new(it));
             let reference = references.next_if(|it| it.0 == index).map(|(_, it)| it);
-            let text = self.checked_text(own.as_deref(), reference, (events.len() > 1).then_some(index))?;
-            plaintexts.push((index, text));
+            if let Some(field) = self.refused_field(own.as_deref(), reference.as_deref()) {
+                card_numbers.insert(index as usize, field);
+            }
+            plaintexts.push((index, self.plain_text(own.as_deref(), reference)));
             texts.extend(own.map(|stated| StatedText {
                 index: index as usize,
                 stated,
             }));
         }
-        Ok(Payments {
+        Payments {
             stored: self.with_encrypted_texts(events, plaintexts),
             texts,
             unused_ids: Vec::new(),
-        })
+            card_numbers,
+        }
     }
 
-    /// Checks for card numbers, and notes unreadable metadata. `index` is the event's position in a batch.
-    fn checked_text(
-        &self,
-        stated: Option<&StatedPayment>,
-        reference: Option<String>,
-        index: Option<u32>,
-    ) -> Result<PlainText, AuthError> {
-        let field = |name: &str| match index {
-            Some(index) => format!("the {name} at index {index}"),
-            None => name.to_owned(),
-        };
+    /// Also notes unreadable metadata.
+    fn plain_text(&self, stated: Option<&StatedPayment>, reference: Option<String>) -> PlainText {
         if !stated.is_none_or(StatedPayment::is_readable) {
             self.has_seen_unreadable_metadata.store(true, Relaxed);
-        }
-        if stated.is_some_and(has_card_number) {
-            self.found_card_number(field("metadata"))?;
-        }
-        if reference.as_deref().is_some_and(card_numbers::contains) {
-            self.found_card_number(field("reference"))?;
         }
         let metadata = stated.map(|it| {
             // The reference is appended before the encryption.
@@ -191,14 +172,14 @@ impl Enforcer {
             json.extend_from_slice(it.json().as_bytes());
             json
         });
-        Ok(PlainText { metadata, reference })
+        PlainText { metadata, reference }
     }
 
     /// Builds a single transfer, or the linked transfers of a transaction. The first one holds the text, which belongs to
     /// the accounts of all of them, up to a limit. From rules version 9, every leg records the transaction's `id`.
     ///
     /// # Errors
-    /// [`AuthError::CardNumber`], or [`AuthError::Internal`] if a leg's id is not derived from `id`.
+    /// [`AuthError::Internal`] if a leg's id is not derived from `id`.
     pub fn build_transaction(
         &self,
         id: Option<u128>,
@@ -215,7 +196,9 @@ impl Enforcer {
         // A request with a reference is only queued under the rules that have headers.
         let id = id.filter(|_| text.reference.is_some() || self.node.rules_version() >= HEADERS_SINCE);
         let stated = text.metadata.clone().map(StatedPayment::read).map(Arc::new);
-        let text = self.checked_text(stated.as_deref(), text.reference.clone(), None)?;
+        let refused = self.refused_field(stated.as_deref(), text.reference.as_deref());
+        let card_numbers = refused.filter(|_| !legs.is_empty()).map(|field| (0, field));
+        let text = self.plain_text(stated.as_deref(), text.reference.clone());
         let mut metadata = Vec::new();
         if text != PlainText::default() && !legs.is_empty() {
             let set = self.node.key_set().ok().flatten();
@@ -246,6 +229,7 @@ impl Enforcer {
                 metadata,
             },
             texts: Vec::from_iter(text),
+            card_numbers: BTreeMap::from_iter(card_numbers),
             unused_ids: Vec::new(),
         })
     }
@@ -257,72 +241,6 @@ impl Enforcer {
             .any(|at| Envelope::parse(&at.sealed).reference_hash.is_some())
         {
             true => self.require_rules(HEADERS_SINCE),
-            false => Ok(()),
-        }
-    }
-
-    /// Checks the text that staff put into a command of the controls.
-    pub(crate) fn check_command_for_card_numbers(&self, action: &Action) -> Result<(), AuthError> {
-        let texts = match action {
-            Action::Reject { reason, .. }
-            | Action::Compliance(ComplianceAction::Freeze { reason, .. })
-            | Action::Compliance(ComplianceAction::FreezePartly { reason, .. })
-            | Action::Set(Setting::Compliance(ComplianceSetting::NarrowFreeze { reason, .. }))
-            | Action::Compliance(ComplianceAction::FreezeCustomer { reason, .. })
-            | Action::Set(Setting::Compliance(ComplianceSetting::UnfreezeCustomer { reason, .. }))
-            | Action::Compliance(ComplianceAction::RevokeClearance { reason, .. })
-            | Action::Set(Setting::Compliance(ComplianceSetting::Unfreeze { reason, .. })) => {
-                vec![("reason", reason)]
-            }
-            Action::CloseCase { note, .. } => vec![("note", note)],
-            Action::Set(Setting::Compliance(ComplianceSetting::ClosePeriod { name, .. })) => {
-                vec![("name", name)]
-            }
-            Action::Set(Setting::Privacy(PrivacySetting::Erase { reference, .. })) => {
-                vec![("reference", reference)]
-            }
-            Action::Privacy(PrivacyAction::PlaceHold { name, hold }) => {
-                vec![("name", name), ("reason", &hold.reason)]
-            }
-            _ => Vec::new(),
-        };
-        debug_assert_eq!(
-            !texts.is_empty(),
-            action.kind().contract().personal_data == PersonalData::StaffText,
-            "the contract declares the text of {:?}",
-            action.kind()
-        );
-        texts
-            .into_iter()
-            .try_for_each(|(field, text)| self.check_for_card_number(field, text))
-    }
-
-    /// Whether text with a card number is refused, instead of only counted.
-    #[must_use]
-    pub fn refuses_card_numbers(&self) -> bool {
-        self.node.controls().privacy().refuses_card_numbers()
-    }
-
-    /// Counts a card number in text that is about to be stored.
-    ///
-    /// # Errors
-    /// [`AuthError::CardNumber`] with the name of the field, if card numbers are refused.
-    pub fn check_for_card_number(&self, field: &str, text: &str) -> Result<(), AuthError> {
-        match card_numbers::contains(text) {
-            true => self.found_card_number(field.to_owned()),
-            false => Ok(()),
-        }
-    }
-
-    fn found_card_number(&self, field: String) -> Result<(), AuthError> {
-        let refuses = self.refuses_card_numbers();
-        self.card_numbers_found[usize::from(refuses)].fetch_add(1, Relaxed);
-        if !refuses {
-            let now = node::SystemClock::wall_clock_now().0;
-            self.note_failure(controls_report::Failure::CARD_NUMBER_STORED, now);
-        }
-        match refuses {
-            true => Err(AuthError::CardNumber(field)),
             false => Ok(()),
         }
     }

@@ -52,6 +52,7 @@ pub struct Enforcer {
     pub(crate) privacy: Arc<privacy::Service>,
     /// The card numbers that were stored, and those that were refused.
     pub(crate) card_numbers_found: [AtomicU64; 2],
+    pub(crate) read_flushes: Arc<crate::read_flushes::ReadFlushes>,
     pub(crate) pending_failures: Mutex<crate::control_failures::PendingFailures>,
     /// Whether this process has encrypted metadata that cannot be decoded. Until then, no write needs to be decrypted to find some.
     pub(crate) has_seen_unreadable_metadata: std::sync::atomic::AtomicBool,
@@ -88,6 +89,7 @@ impl Enforcer {
             )),
             privacy: Arc::new(privacy::Service::new(node.clone())),
             card_numbers_found: Default::default(),
+            read_flushes: Arc::default(),
             pending_failures: Mutex::new(crate::control_failures::PendingFailures::load(node.directory())),
             has_seen_unreadable_metadata: false.into(),
             node,
@@ -232,12 +234,13 @@ impl Enforcer {
         self.node.access().requires_authentication()
     }
 
-    /// Rejects all callers except other nodes of the cluster, once authentication is enabled.
+    /// Rejects all callers except other nodes of the cluster, once authentication is enabled. Until then, only the
+    /// node's owner gets this far.
     ///
     /// # Errors
     /// `Unauthenticated`.
     pub fn admit_member(&self, caller: &Caller) -> Result<(), AuthError> {
-        match matches!(caller.identity, Identity::Member) || !self.node.access().requires_authentication() {
+        match matches!(caller.identity, Identity::Member) || !self.requires_authentication() {
             true => Ok(()),
             false => Err(AuthError::Unauthenticated(
                 "only nodes of this cluster may call this service",
@@ -245,8 +248,7 @@ impl Enforcer {
         }
     }
 
-    /// Makes sure that a rules version is active. A standalone node activates it on first use; in a cluster
-    /// an operator does.
+    /// Makes sure that a rules version is active. A standalone node does that itself; in a cluster an operator does.
     pub(crate) fn require_rules(&self, version: u32) -> Result<(), AuthError> {
         if self.node.rules_version() >= version {
             return Ok(());

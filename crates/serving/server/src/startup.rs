@@ -59,11 +59,9 @@ pub fn run(config: &Config, announce: impl FnOnce(SocketAddr, &Node) -> Result<(
         tracing::warn!(directory = %directory.display(), "there is no ledger in this directory yet; creating an empty one");
     }
     if config.access.administrator.is_none() && !server.node.access().requires_authentication() {
-        let served = match config.cluster {
-            Some(_) => "every client has full access",
-            None => "only this Unix user and root are served",
-        };
-        tracing::warn!("there is no administrator, so {served}; see `shanraq access init`");
+        tracing::warn!(
+            "there is no administrator, so only this Unix user and root are served; see `shanraq access init`"
+        );
     }
     let listeners = server.bind("server.listen")?;
     let stop = server.runtime.block_on(async { stop_signal() })?;
@@ -217,7 +215,7 @@ impl Server {
     /// the API address's source.
     pub fn bind(&self, setting_name: &str) -> Result<Listeners> {
         let listen = self.config.server.listen;
-        // An added shard gets its users from shard 0, which must reach it first.
+        // An added shard or a member gets its users from other nodes, which must reach it first.
         let decides_users = self.config.cluster.is_none() && self.config.shard_number() == 0;
         ensure!(
             listen.ip().is_loopback() || !decides_users || self.node.access().requires_authentication(),

@@ -10,6 +10,8 @@ use std::sync::Arc;
 
 /// Only a cluster with regions has this setting. `system::cluster::forced_failover` carries it over.
 const NEEDS_REGIONS: ChangeKind = ChangeKind::Durability;
+/// `on_postgres::released` makes it on the ledgers of earlier releases.
+const NEEDS_AN_UPGRADE: ChangeKind = ChangeKind::AdoptDefaults;
 
 #[test]
 #[ignore = "slow: runs the binary"]
@@ -24,7 +26,7 @@ fn the_steps_make_every_kind_of_change() {
     let keys = backup::restore_target::read_keys(&bank.environment.key_file()).unwrap();
     let config = server::config::Config::read(&bank.environment.path("node.toml")).unwrap();
     let first = config.backup_settings().unwrap().unwrap().open_store().unwrap();
-    let mut seen = BTreeSet::from([NEEDS_REGIONS]);
+    let mut seen = BTreeSet::from([NEEDS_REGIONS, NEEDS_AN_UPGRADE]);
     for store in [first.for_shard(1).unwrap(), first].map(Arc::new) {
         for timeline in store.timelines(&store.select_ledger(None).unwrap()).unwrap() {
             let chain = archive::Chain::open(store.clone(), keys.clone(), &timeline).unwrap();

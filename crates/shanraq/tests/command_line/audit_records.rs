@@ -61,9 +61,10 @@ fn durable_reads_are_refused_while_the_spool_cannot_be_written() {
     node.run_ok("account create --id 1 --ledger 1 --code 1");
     node.run_ok("audit enable");
     let read = || node.request("", "GET", "/v1/accounts/1", &Value::Null);
+    assert_eq!(read().1["code"], "API-0064");
+    node.run_ok("audit records --durable-reads false");
     assert_eq!(read().0, 200);
     node.run_ok("audit records --durable-reads true");
-    assert_eq!(read().1["code"], "API-0064");
     std::fs::remove_file(spool).unwrap();
     assert_eq!(read().0, 200);
 }

@@ -77,7 +77,7 @@ fn an_overloaded_node_makes_clients_reconnect_without_failing_requests() {
 
 async fn get(node: &Node, path: &str) -> String {
     let mut stream = TcpStream::connect(&node.address).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n");
+    let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut text = String::new();
     stream.read_to_string(&mut text).await.unwrap();
@@ -87,7 +87,7 @@ async fn get(node: &Node, path: &str) -> String {
 /// Reads over one HTTP/1.1 connection until a response closes it.
 async fn read_until_closed(node: &Node) {
     let mut stream = BufReader::new(TcpStream::connect(&node.address).await.unwrap());
-    let request = b"GET /v1/accounts/1 HTTP/1.1\r\nhost: node\r\nshanraq-consistency: any\r\n\r\n";
+    let request = b"GET /v1/accounts/1 HTTP/1.1\r\nhost: localhost\r\nshanraq-consistency: any\r\n\r\n";
     loop {
         stream.write_all(request).await.unwrap();
         let mut head = String::new();

@@ -136,11 +136,17 @@ impl Cluster {
         }
     }
 
-    /// Returns a command for the binary that trusts this cluster's CA.
+    /// The file with the first administrator's key.
+    pub fn administrator_key_file(&self) -> String {
+        format!("{}/secrets/administrator", self.topology_path())
+    }
+
+    /// Returns a command for the binary that trusts this cluster's CA and acts as the administrator.
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = harness::binary::shanraq();
         command
             .args(args)
+            .env("SHANRAQ_KEY_FILE", self.administrator_key_file())
             .env("SHANRAQ_AUTHORITIES", self.operator_cert_path("authorities.pem"));
         command
     }

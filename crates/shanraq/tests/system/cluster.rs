@@ -74,7 +74,7 @@ impl Cluster {
     fn routes(&self) -> Vec<Client> {
         self.balancers
             .iter()
-            .map(|address| Client::new(address))
+            .map(|address| self.administrator(address))
             .collect()
     }
 
@@ -147,6 +147,7 @@ impl Cluster {
         }
         let output = harness::binary::isolated("sh")
             .args(["-c", &line])
+            .env("SHANRAQ_KEY_FILE", self.path().join("secrets/administrator"))
             .output_with_timeout();
         // Exit code 2 means that the command ran and found a problem, which is expected in a runbook.
         let code = output.status.code();

@@ -68,7 +68,6 @@ fn assert_key_recovery_works_on_every_node(cluster: &Cluster) {
         command.env("SHANRAQ_KEY_FILE", format!("{}/key", cluster.topology_path()));
         cluster.retry_until_done(&mut command)
     };
-    access(1, &["init", "--key-file", &data_key_file]);
     for host in 1..=3 {
         access(host, &["recover", "--key-file", &data_key_file, "--end-others"]);
         assert!(access(1, &["show"]).contains("admin"));
@@ -202,15 +201,9 @@ fn an_encrypted_cluster_rejects_plaintext_survives_failover_and_is_rebuilt_from_
     let first_primary = status["primary"].as_str().unwrap().to_owned();
     let accounts =
         json!({ "accounts": [{ "id": 1, "ledger": 1, "code": 1 }, { "id": 2, "ledger": 1, "code": 1 }] });
-    let mut create_accounts = Command::new("curl");
-    create_accounts.args([
-        "-sS",
-        "--fail",
-        "--cacert",
-        &cluster.operator_cert_path("authorities.pem"),
-    ]);
-    create_accounts.args(["--json", &accounts.to_string()]);
-    cluster.retry_until_done(create_accounts.arg(format!("{}/v1/accounts", cluster.client_url())));
+    let authorization = format!("authorization: Bearer {}", cluster.administrator_key());
+    let mut create_accounts = curl_with_header(&cluster, "/v1/accounts", &authorization);
+    cluster.retry_until_done(create_accounts.args(["--json", &accounts.to_string()]));
     pay(&cluster, 1);
     let public_url = cluster.client_url().replace("127.0.0.1", PUBLIC_NAME);
     let mut check_ready = Command::new("curl");
@@ -260,7 +253,7 @@ fn an_encrypted_cluster_rejects_plaintext_survives_failover_and_is_rebuilt_from_
     assert_eq!(balance[0]["credits_posted"], "20");
     rebuilding::rebuild(&mut cluster, &archive, &["1", "2", "3", "4"], pay);
     assert_key_recovery_works_on_every_node(&cluster);
-    // Monitoring must still work now that the nodes require authentication.
+    // Monitoring must not depend on the keys that the recovery ended.
     cluster.wait_until_all_targets_are_scraped();
     assert_login_survives_its_node(&cluster);
 }

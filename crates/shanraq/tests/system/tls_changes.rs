@@ -14,8 +14,7 @@ use encrypted::outcome::FinalOutput;
 use encrypted::{Cluster, TIMEOUT, retry_until_served};
 use harness::deadlines::OutputWithTimeout as _;
 use serde_json::Value;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -223,32 +222,12 @@ async fn book(client: &Client, id: TransferId, results: &Mutex<ClientResults>) {
     }
 }
 
-/// Runs CLI commands as the administrator, with the key in `administrator` in the cluster's directory.
+/// Runs CLI commands as the first administrator.
 struct Administrator<'a> {
     cluster: &'a Cluster,
 }
 
-impl<'a> Administrator<'a> {
-    /// Creates the first administrator.
-    fn bootstrap(cluster: &'a Cluster, address: &str) -> Self {
-        let administrator = Self { cluster };
-        let data_keys = format!("{}/secrets/ledger-keys", cluster.topology_path());
-        let key_from =
-            |action| administrator.run(address, &["access", action, "--print", "--key-file", &data_keys]);
-        let key = match key_from("init") {
-            output if output.had_unknown_outcome => key_from("recover").expect_success(),
-            output => output.expect_success(),
-        };
-        let file = administrator.key_file();
-        std::fs::write(&file, key).unwrap();
-        std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o600)).unwrap();
-        administrator
-    }
-
-    fn key_file(&self) -> PathBuf {
-        Path::new(self.cluster.topology_path()).join("administrator")
-    }
-
+impl Administrator<'_> {
     fn run(&self, address: &str, args: &[&str]) -> FinalOutput {
         let mut command = harness::binary::shanraq();
         command.args(args).env("SHANRAQ_ADDRESS", address);
@@ -258,7 +237,7 @@ impl<'a> Administrator<'a> {
                 self.cluster.operator_cert_path("authorities.pem"),
             );
         }
-        command.env("SHANRAQ_KEY_FILE", self.key_file());
+        command.env("SHANRAQ_KEY_FILE", self.cluster.administrator_key_file());
         FinalOutput::run(&mut command)
     }
 }
@@ -333,7 +312,7 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
 fn a_cluster_migrates_to_tls_and_rotates_keys_certificates_and_ca_under_load() {
     let cluster = Cluster::start("off");
     let plaintext_url = format!("http://{}", cluster.address_of(1, "balancer_api"));
-    let administrator = Administrator::bootstrap(&cluster, &plaintext_url);
+    let administrator = Administrator { cluster: &cluster };
     administrator
         .run(
             &plaintext_url,
@@ -419,7 +398,7 @@ fn a_cluster_moves_its_data_keys_to_vault_and_rotates_them_under_load() {
     let mut vault = harness::vault::Vault::start();
     let cluster = Cluster::start("on");
     let (address, directory) = (cluster.client_url(), cluster.topology_path());
-    let administrator = Administrator::bootstrap(&cluster, &address);
+    let administrator = Administrator { cluster: &cluster };
     administrator
         .run(
             &address,

@@ -68,6 +68,9 @@ template:
           {{- end }}
         env:
           - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+          {{- if $values.rollout.acceptChanges }}
+          - { name: SHANRAQ_ACCEPT_CHANGES, value: "true" }
+          {{- end }}
           - name: TOPOLOGY
             value: {{ include "shanraq.topology" $root | quote }}
           {{- /* Where `lookup` works, Helm has compared the templates, and knows which StatefulSets were deleted. */}}

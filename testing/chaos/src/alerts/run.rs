@@ -145,7 +145,11 @@ impl MonitoredCluster {
             Arc::new(Recorder::default()),
         );
         let addresses = cluster.addresses();
-        let client = Client::connect(&format!("http://{}", addresses[0])).await?;
+        let client = Client::connect_with(
+            &format!("http://{}", addresses[0]),
+            crate::test_cluster::client_options(),
+        )
+        .await?;
         let client = client.with_timeout(Duration::from_secs(30));
         // On a busy machine, the first writer may be lost before it has served a request.
         let started_at = Instant::now();

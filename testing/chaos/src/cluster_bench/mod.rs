@@ -114,12 +114,7 @@ impl<'a> ClusterBench<'a> {
             .first()
             .context("the cluster has no load balancer")?;
         let ca_file = local.operator_files().join("authorities.pem");
-        let anonymous = Client::new(&address.to_string()).with_ca_file(&ca_file);
-        let init = format!(
-            "access init --print --key-file {}/ledger-keys",
-            local.secrets_dir().display()
-        );
-        let admin = anonymous.with_key(&anonymous.run_ok(&init).stdout);
+        let admin = cluster.administrator(&address.to_string()).with_ca_file(&ca_file);
         ensure!(
             admin.call("GET", "/v1/audit", &Value::Null)["enabled"] == true,
             "the audit trail is off"

@@ -156,7 +156,7 @@ pub async fn resolve_unknown(recorder: &Arc<Recorder>, address: &str) -> Result<
 async fn connect(address: &str) -> Result<Client> {
     let options = client::Options {
         timeout: LIBRARY_TIMEOUT,
-        ..client::Options::default()
+        ..crate::test_cluster::client_options()
     };
     let client = Client::connect_with(&format!("http://{address}"), options).await;
     client.with_context(|| format!("cannot connect to {address}"))

@@ -59,6 +59,7 @@ pub struct RestClient {
     timeout: Duration,
     /// Header lines that every request has.
     headers: String,
+    key: String,
     tls: Option<TlsConnector>,
 }
 
@@ -72,8 +73,16 @@ impl RestClient {
             connection: None,
             timeout,
             headers: String::new(),
+            key: tooling::cluster::TEST_KEY.to_owned(),
             tls: None,
         }
+    }
+
+    /// Presents this key instead of the campaigns' own.
+    #[must_use]
+    pub fn with_key(mut self, key: &str) -> Self {
+        key.clone_into(&mut self.key);
+        self
     }
 
     /// Adds a header to every request.
@@ -196,7 +205,8 @@ impl RestClient {
             Consistency::Any => format!("{CONSISTENCY}: any\r\n"),
         };
         let request = format!(
-            "{method} {path} HTTP/1.1\r\nHost: {address}\r\n{consistency_header}{}Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+            "{method} {path} HTTP/1.1\r\nHost: {address}\r\n{consistency_header}Authorization: Bearer {}\r\n{}Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+            self.key,
             self.headers,
             body.len()
         );

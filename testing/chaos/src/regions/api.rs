@@ -43,7 +43,7 @@ impl RegionApi {
     pub(super) fn client(&self, region: &str, timeout: Duration) -> Result<RestClient> {
         let mut client = RestClient::new(&[self.address_of(region)], 0, timeout);
         if let Some(key) = &self.key {
-            client = client.with_header("Authorization", &format!("Bearer {key}"));
+            client = client.with_key(key);
         }
         match &self.ca_file {
             Some(file) => client.with_ca_file(file),

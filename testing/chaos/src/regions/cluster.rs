@@ -38,7 +38,7 @@ fn create(options: &Options) -> Result<TestCluster> {
             true => local_cluster::prepare(directory, Some(HostMode::Netns), program)?,
             false => local_cluster::prepare_regions(directory, RegionLayout { edges, link }, program)?,
         };
-        // Priorities need users, and `access init` refuses a plaintext connection.
+        // Priorities need users, whose keys are issued only over TLS.
         let has_tls = options.tls || options.saturate_link;
         Ok(if has_tls { local.with_tls()? } else { local })
     };
@@ -94,7 +94,7 @@ impl RegionCluster {
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = tooling::binary::isolated(&self.hosts.commands.program);
+        let mut command = self.hosts.commands.as_administrator();
         command
             .args(line.split_whitespace())
             .current_dir(self.local().directory());

@@ -126,7 +126,11 @@ async fn lag(writer: &mut RestClient) -> Result<f64> {
 pub(super) async fn run(cluster: &RegionCluster) -> Result<Vec<String>> {
     let (home, _) = cluster.wait_until_paired().await?;
     let bench = Bench {
-        client: Client::connect(&format!("http://{}", cluster.address_of(&home))).await?,
+        client: Client::connect_with(
+            &format!("http://{}", cluster.address_of(&home)),
+            crate::test_cluster::client_options(),
+        )
+        .await?,
         first_id: now().as_millis() << 64,
         transfers_sent: AtomicU64::new(0),
     };

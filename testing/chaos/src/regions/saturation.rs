@@ -41,7 +41,7 @@ fn transfers(kind: Kind, first_id: u128, count: u128) -> String {
 
 fn client(cluster: &RegionCluster, region: &str, key: &str) -> Result<RestClient> {
     let client = cluster.client(region, REQUEST_TIMEOUT)?;
-    Ok(client.with_header("authorization", &format!("Bearer {key}")))
+    Ok(client.with_key(key))
 }
 
 async fn call(client: &mut RestClient, method: &str, path: &str, body: &str) -> Result<Value> {
@@ -93,11 +93,7 @@ pub(super) async fn run(cluster: &RegionCluster) -> Result<()> {
     for kind in [Kind::Local, Kind::Region] {
         load::create_accounts(cluster, &home, [account_of(kind), account_of(kind) + 1], kind).await?;
     }
-    let address = cluster.url_of(&home);
-    let printed = cluster.run(&format!(
-        "access init --print --json --key-file secrets/ledger-keys --address {address}"
-    ))?;
-    let mut administrator = client(cluster, &home, &key_in(&serde_json::from_str(&printed)?)?)?;
+    let mut administrator = cluster.client(&home, REQUEST_TIMEOUT)?;
     let bulk_key = add_user(&mut administrator, "bulk").await?;
     let critical_key = add_user(&mut administrator, "critical").await?;
     // With this header, a write fails unless the regions are paired and both hold it.

@@ -126,7 +126,7 @@ impl Deployment for ShardedCluster {
             "move the writer" => {
                 let scheme = if self.ca_file().is_some() { "https://" } else { "" };
                 let address = format!("{scheme}{}", self.addresses()[0]);
-                let mut command = tooling::binary::isolated(&self.0.commands.program);
+                let mut command = self.0.commands.as_administrator();
                 command
                     .args(["shard", "--address", &address, "move", &shard.to_string()])
                     .envs(self.ca_file().map(|file| ("SHANRAQ_CA_FILE", file)));

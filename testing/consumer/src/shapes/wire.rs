@@ -102,7 +102,7 @@ enums! {
     v1::submit_reply::Body { Failure(_), Accounts(_), Transfers(_), Ledger(_) }
     v1::transfer_state::State { Unspecified, Scheduled, Applied, Failed }
     v1::feed_entry::Body { Epoch(_), Accounts(_), Transfers(_), Expiries(_), Described(_) }
-    v1::Control { Unspecified, Limit, Compliance }
+    v1::Control { Unspecified, Limit, Compliance, CardNumber }
     v1::Order { Unspecified, NewestFirst, OldestFirst }
     v1::CreateAccountResult {
         Unspecified, Created, Exists, LinkedEventFailed, LinkedEventChainOpen, ImportedEventExpected,

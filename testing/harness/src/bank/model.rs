@@ -105,6 +105,8 @@ pub struct Model {
     pub confirmed_cases: Vec<u128>,
     pub revoked: Vec<Client>,
     pub approval_limit: u64,
+    /// The ledgers without an approval rule, each with its accounts.
+    pub added_ledgers: Vec<(u32, [u128; 2])>,
     /// Accounts that may pay at most 1 a day.
     pub limited: Vec<u128>,
     pub forbidden_codes: Vec<u16>,

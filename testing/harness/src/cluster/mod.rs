@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus, Output, Stdio};
 use tempfile::TempDir;
 
+pub use tooling::cluster::use_test_key;
+
 const PROGRESS_LOG: &str = "progress.log";
 
 /// A cluster that stops when it is dropped, and also if this process dies, because it runs only while its standard
@@ -91,6 +93,17 @@ impl Cluster {
     /// The directory that holds the topology and the secrets.
     pub fn path(&self) -> &Path {
         &self.topology_dir
+    }
+
+    /// The first administrator's key.
+    pub fn administrator_key(&self) -> String {
+        let key = fs::read_to_string(self.path().join("secrets/administrator"));
+        key.expect("the cluster has an administrator").trim().to_owned()
+    }
+
+    /// The first administrator, as a client of one of the cluster's addresses.
+    pub fn administrator(&self, address: &str) -> crate::client::Client {
+        crate::client::Client::new(address).with_key(&self.administrator_key())
     }
 
     /// The directory that holds the hosts.

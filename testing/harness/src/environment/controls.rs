@@ -69,6 +69,8 @@ impl Control {
     pub(super) fn enable(self, environment: &mut Environment) {
         let admin = environment.admin.clone();
         match self {
+            // A cluster starts with an administrator.
+            Self::Authentication if admin.key_file().is_some() => {}
             Self::Authentication => {
                 let line = format!(
                     "access init --print --key-file {}",
@@ -111,11 +113,16 @@ impl Control {
                     environment.approvers.push(client);
                     environment.approver_logins.push(login);
                 }
-                let rule = json!({ "ledger": 1, "amount_max": APPROVAL_THRESHOLD.to_string() });
+                // Files and journal entries pay euros and dollars.
+                let rules = json!([
+                    { "ledger": 1, "amount_max": APPROVAL_THRESHOLD.to_string() },
+                    { "ledger": 978, "unlimited": true },
+                    { "ledger": 840, "unlimited": true },
+                ]);
                 admin.call(
                     "PUT",
                     "/v1/approval-rules",
-                    &json!({ "enabled": true, "rules": [rule] }),
+                    &json!({ "enabled": true, "rules": rules }),
                 );
             }
         }

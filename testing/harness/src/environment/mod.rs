@@ -94,8 +94,11 @@ impl Environment {
         let settings = settings + &prepare(directory.path());
         let (servers, address) = start_servers(layout, directory.path(), &settings);
         let mut environment = Self {
+            admin: match &servers {
+                Servers::Cluster(cluster) => cluster.administrator(&address),
+                _ => Client::new(&address),
+            },
             servers,
-            admin: Client::new(&address),
             approvers: Vec::new(),
             approver_logins: Vec::new(),
             webhook,

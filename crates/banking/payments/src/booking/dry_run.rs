@@ -128,6 +128,13 @@ impl LedgerPort for DryRun<'_> {
         ])
     }
 
+    fn refused_fields(
+        &mut self,
+        transfers: &[NewTransfer],
+    ) -> std::collections::BTreeMap<TransferId, String> {
+        self.ledger.refused_fields(transfers)
+    }
+
     fn create_transfers(&mut self, transfers: &[NewTransfer]) -> Result<Vec<TransferReply>, PortError> {
         // A policy cannot be evaluated for an account that does not exist yet.
         let between_real_accounts = transfers.iter().map(|new| new.transfer).filter(|transfer| {

@@ -112,6 +112,9 @@ fn find_suspicion(findings: &RowFindings) -> Option<(SuspicionKind, String)> {
         (Some(IdConflict::DifferentEndToEndId), ..) => {
             (SuspicionKind::Duplicate, "a payment with the same id, debtor, creditor, amount and day was booked with a different end-to-end id".to_owned())
         }
+        (Some(IdConflict::EarlierRun), ..) => {
+            (SuspicionKind::Duplicate, "another file paid an undated payment with the same id, amount and text some time ago; if this is a new one, confirm it".to_owned())
+        }
         (Some(IdConflict::Unreadable), ..) => {
             (SuspicionKind::Changed, format!("an equal payment with the same id was scheduled before; {}", advice()))
         }

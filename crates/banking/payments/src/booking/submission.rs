@@ -7,7 +7,7 @@ use crate::booking::accounts::AccountCache;
 use crate::booking::run::mark_already_stored;
 use crate::planning::id_prefix::{IdPrefix, IndependentPayments};
 use crate::planning::identity::failure_marker_id;
-use crate::planning::metadata::build_metadata;
+use crate::planning::metadata::{add_file_code, build_metadata};
 use crate::planning::options::ImportContext;
 use crate::planning::outline::FileOutline;
 use crate::planning::resolve::{Resolution, RowToResolve, UnusedId, resolve_ids};
@@ -71,6 +71,7 @@ impl Booking<'_> {
             .map(|bookable| RowToResolve {
                 identity: &bookable.identity,
                 min_attempt: 1,
+                file_code: self.outline.confirmation_code,
             })
             .collect();
         let resolutions = resolve_ids(self.context, &candidates, ledger)?;
@@ -97,7 +98,8 @@ impl Booking<'_> {
             .filter_map(|submission| self.build_transfer(*submission))
             .collect();
         check_result_count("payments", submissions.len(), transfers.len())?;
-        let submissions = self.without_waiting(submissions, &mut transfers, ledger)?;
+        let submissions = self.without_card_numbers(submissions, &mut transfers, ledger);
+        let submissions = self.without_waiting(&submissions, &mut transfers, ledger)?;
         let (mut conflicting_rows, mut markers, mut remaining) = (Vec::new(), Vec::new(), submissions.iter());
         for request in split_requests(&transfers, |new_transfer| new_transfer.metadata.as_deref()) {
             *self.has_booked = true;
@@ -118,11 +120,7 @@ impl Booking<'_> {
                     (R::Created, Some(due)) => row.set_outcome(Outcome::Scheduled(due.date)),
                     (R::Exists, Some(due)) => row.set_outcome(Outcome::AlreadyScheduled(due.date)),
                     _ if reply.is_refused_by_control() => {
-                        row.refuse(
-                            "",
-                            Reason::Narrative,
-                            "the bank's controls refused this payment".to_owned(),
-                        );
+                        row.refuse("", Reason::Narrative, control_refusal(new_transfer));
                     }
                     _ if is_id_taken && submission.unused_id.attempt == 0 => {
                         conflicting_rows.push(submission.row)
@@ -144,6 +142,29 @@ impl Booking<'_> {
             ledger.create_transfers(request)?;
         }
         Ok(conflicting_rows)
+    }
+
+    /// Refuses the rows that the ledger is known to refuse for a card number, and removes their transfers.
+    fn without_card_numbers(
+        &mut self,
+        submissions: &[Submission],
+        transfers: &mut Vec<NewTransfer>,
+        ledger: &mut dyn LedgerPort,
+    ) -> Vec<Submission> {
+        let refused = ledger.refused_fields(transfers);
+        let mut remaining = Vec::with_capacity(submissions.len());
+        for (submission, NewTransfer { transfer, .. }) in submissions.iter().zip(&*transfers) {
+            match refused.get(&transfer.id) {
+                Some(field) => self.rows[submission.row].refuse(
+                    "",
+                    Reason::Narrative,
+                    format!("{field} holds a card number"),
+                ),
+                None => remaining.push(*submission),
+            }
+        }
+        transfers.retain(|it| !refused.contains_key(&it.transfer.id));
+        remaining
     }
 
     /// Removes the rows that a review holds back, together with their transfers.
@@ -192,10 +213,24 @@ impl Booking<'_> {
             transfer.flags |= TransferFlags::SCHEDULED;
             transfer.timestamp = to_ledger_time(due.at);
         }
+        let mut metadata = build_metadata(row.view(self.outline), facts.file_created);
+        if facts.execution_date.or(facts.file_created).is_none() {
+            add_file_code(&mut metadata, self.outline.confirmation_code);
+        }
         Some(NewTransfer {
             transfer,
-            metadata: Some(build_metadata(row.view(self.outline), facts.file_created)),
+            metadata: Some(metadata),
         })
+    }
+}
+
+/// A reply does not say which control has refused a payment.
+fn control_refusal(refused: &NewTransfer) -> String {
+    let metadata = refused.metadata.as_deref().unwrap_or_default();
+    let text = "the bank's controls refused this payment";
+    match card_numbers::fields_in_metadata(metadata.as_bytes()).first() {
+        Some(field) => format!("{text}; {field} holds a card number"),
+        None => text.to_owned(),
     }
 }
 

@@ -24,6 +24,7 @@ pub(crate) fn find_existing_payments(
     }
     outline.branches.read_history(port)?;
     let (mut history, mut is_history_loaded) = (history::History::default(), false);
+    let file_code = outline.confirmation_code;
     let mut corrected_rows = CorrectedRows::default();
     rows::for_each_chunk(context, outline, file, &mut |chunk| {
         budget::reserve(0)?;
@@ -35,6 +36,7 @@ pub(crate) fn find_existing_payments(
         let candidates = bookable_rows().map(|(_, bookable)| RowToResolve {
             identity: &bookable.identity,
             min_attempt: bookable.min_attempt(context),
+            file_code,
         });
         let mut resolutions = resolve_ids(context, &candidates.collect::<Vec<_>>(), port)?;
         if !is_history_loaded && resolutions.iter().any(|it| matches!(it, Resolution::Unused(_))) {
@@ -50,6 +52,7 @@ pub(crate) fn find_existing_payments(
             &mut history.schedule_ids,
             &bookables,
             &mut resolutions,
+            file_code,
             port,
         )?;
         cancellations::check_markers(&bookables, &mut resolutions, port)?;

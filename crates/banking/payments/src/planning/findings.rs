@@ -99,6 +99,7 @@ impl RowFindings {
                     IdConflict::DifferentEndToEndId,
                     IdConflict::Reversed,
                     IdConflict::Unreadable,
+                    IdConflict::EarlierRun,
                 ];
                 findings.unused_id = UnusedId {
                     attempt: a as u32,

@@ -41,6 +41,7 @@ pub(crate) fn check_unprefixed_ids(
     schedule_ids: &mut ScheduleIds,
     rows: &[&BookableRow],
     resolutions: &mut [Resolution],
+    file_code: u32,
     port: &mut dyn LedgerPort,
 ) -> Result<(), PaymentsError> {
     let (mut copies, mut open) = (Vec::new(), Vec::new());
@@ -55,6 +56,7 @@ pub(crate) fn check_unprefixed_ids(
     let candidates = copies.iter().map(|row| RowToResolve {
         identity: &row.identity,
         min_attempt: row.min_attempt(context),
+        file_code,
     });
     let mut found = resolve_ids(context, &candidates.collect::<Vec<_>>(), port)?;
     schedule_ids.resolve(context, &copies.iter().collect::<Vec<_>>(), &mut found, port)?;

@@ -99,6 +99,8 @@ pub(crate) struct PaymentAttributes {
     is_remittance_truncated: bool,
     /// Whether the transfer has no metadata. Under a row's own id, that means it was erased or its key is lost.
     lacks_text: bool,
+    /// For a stored payment that had no date of any kind: the confirmation code of its file.
+    pub(crate) undated_file: Option<u32>,
 }
 
 impl PaymentAttributes {
@@ -159,6 +161,7 @@ impl PaymentAttributes {
             remittance: payment.remittance.join("\n"),
             is_remittance_truncated: false,
             lacks_text: false,
+            undated_file: None,
         })
     }
 
@@ -204,6 +207,7 @@ impl PaymentAttributes {
             remittance: text_field("remittance").unwrap_or("").to_owned(),
             is_remittance_truncated: !fields["whole_sha256"].is_null(),
             lacks_text: stored.metadata.is_none(),
+            undated_file: text_field("undated_file").and_then(|text| u32::from_str_radix(text, 16).ok()),
         })
     }
 

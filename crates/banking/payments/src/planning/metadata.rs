@@ -28,6 +28,15 @@ pub(crate) fn build_metadata(view: PaymentView<'_>, file_created: Option<Date>) 
     add_addresses(without_postal_addresses(view, file_created), view)
 }
 
+/// Adds the code of the file, which alone tells a payment without any date from next month's. Its key sorts last, except in
+/// truncated metadata.
+pub(crate) fn add_file_code(metadata: &mut String, code: u32) {
+    let member = format!(",\"undated_file\":\"{code:08x}\"");
+    if metadata.len() + member.len() <= METADATA_BYTES_MAX {
+        metadata.insert_str(metadata.len() - 1, &member);
+    }
+}
+
 fn without_postal_addresses(view: PaymentView<'_>, file_created: Option<Date>) -> String {
     let mut fields = base_fields(view, file_created, usize::MAX);
     let references = references_json(&view.payment.references);

@@ -27,6 +27,8 @@ pub(crate) enum IdConflict {
     Reversed,
     /// Its dateless schedule id holds a transfer whose date cannot be read.
     Unreadable,
+    /// It has no date, and another file paid an equal row so long ago that this may be next month's.
+    EarlierRun,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,6 +50,8 @@ pub(crate) struct RowToResolve<'a> {
     pub(crate) identity: &'a RowIdentity,
     /// Attempts before this one cannot be used.
     pub(crate) min_attempt: u32,
+    /// The confirmation code of the row's file.
+    pub(crate) file_code: u32,
 }
 
 /// Returns the existing transfers with these ids.
@@ -125,6 +129,11 @@ impl LookupCache {
                 is_scheduled,
             }))
         };
+        let is_from_earlier_run = |stored: &PaymentAttributes| {
+            stored.undated_file.is_some_and(|code| code != row.file_code)
+                && !calendar
+                    .is_within_undated_window(stored.comparison_date(), identity.attributes.comparison_date())
+        };
         let primary_id = (identity.repeat_rank == 0).then_some(identity.primary_id());
         let mut unused_id = UnusedId::default();
         for id in primary_id.into_iter().chain(identity.legacy_id()) {
@@ -134,6 +143,10 @@ impl LookupCache {
             {
                 if self.reversed.contains(&id) {
                     unused_id.conflict = Some(IdConflict::Reversed);
+                    continue;
+                }
+                if is_from_earlier_run(&attributes) {
+                    unused_id.conflict = Some(IdConflict::EarlierRun);
                     continue;
                 }
                 if !attributes.has_other_end_to_end_id(&identity.attributes) {
@@ -173,6 +186,9 @@ impl LookupCache {
                 }
                 IdState::Applied(_) if self.reversed.contains(&id) => {
                     unused_id.conflict = Some(IdConflict::Reversed);
+                }
+                IdState::Applied(_) if stored_attributes(id).is_some_and(|it| is_from_earlier_run(&it)) => {
+                    unused_id.conflict = Some(IdConflict::EarlierRun);
                 }
                 IdState::Applied(timestamp) => return already_stored(id, timestamp, false),
                 IdState::Scheduled(timestamp) => return already_stored(id, timestamp, true),

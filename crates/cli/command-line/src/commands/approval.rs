@@ -79,11 +79,11 @@ enum Subject {
 
 #[derive(Debug, Subcommand)]
 enum RuleChange {
-    /// Turn approval on for changes to access, keys and settings. Two approvers must have set up their login.
+    /// Turn approval on. Every transfer then needs it until its ledger has a rule. Two approvers must have set up their login.
     Enable,
     /// Turn approval off, and remove all limits.
     Disable,
-    /// Replace the limits of a ledger. This also turns approval on.
+    /// Replace the rule of a ledger. This also turns approval on.
     #[command(group = ArgGroup::new("limits").required(true).multiple(true))]
     Set {
         /// The ledger's number or currency.
@@ -98,8 +98,11 @@ enum RuleChange {
         /// A service account to which the limits do not apply. Can be repeated.
         #[arg(long, value_name = "NAME")]
         exempt: Vec<String>,
+        /// Let one person move any amount.
+        #[arg(long, group = "limits", conflicts_with_all = ["above", "daily_total", "exempt"])]
+        unlimited: bool,
     },
-    /// Remove the limits of a ledger.
+    /// Remove the rule of a ledger. Every transfer in it then needs approval.
     Remove {
         /// The ledger's number or currency.
         #[arg(long)]
@@ -192,13 +195,14 @@ fn changed_rules(
         RuleChange::Remove { ledger } => {
             let ledger = ledger.number(remote)?;
             let position = position_of(ledger);
-            rules.remove(position.with_context(|| format!("--ledger: ledger {ledger} has no limits"))?);
+            rules.remove(position.with_context(|| format!("--ledger: ledger {ledger} has no rule"))?);
         }
         RuleChange::Set {
             ledger,
             above,
             daily_total,
             exempt,
+            unlimited,
         } => {
             let ledger = ledger.number(remote)?;
             let minor = |amount: &AmountArg| match amount {
@@ -216,6 +220,7 @@ fn changed_rules(
                     .transpose()
                     .context("--daily-total")?,
                 exempt: Some(exempt.iter().cloned().map(ShortText).collect()),
+                unlimited: unlimited.then_some(true),
             };
             if let Some(position) = position_of(ledger) {
                 rules.remove(position);

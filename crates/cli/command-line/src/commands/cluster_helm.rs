@@ -77,6 +77,8 @@ struct ReleaseArgs {
     topology: String,
     #[arg(long)]
     rules_version: Option<u32>,
+    #[arg(long, env = "SHANRAQ_ACCEPT_CHANGES")]
+    accept_changes: bool,
     /// The settings of the key provider `vault`, as a JSON object.
     #[arg(long)]
     vault: Option<String>,
@@ -123,6 +125,7 @@ impl ReleaseArgs {
                 projection_schema: sql_projection::SCHEMA_VERSION.unsigned_abs(),
             },
             rules_version: self.rules_version,
+            accepts_changes: self.accept_changes,
             operations: serde_json::from_str(&self.operations).context("--operations")?,
             volumes: serde_json::from_str(&self.volumes).context("--volumes")?,
             vault: self
@@ -160,7 +163,9 @@ pub fn run(args: &HelmArgs) -> Result<()> {
             replace_member,
         } => println!("{}", helm::share(topology, site, *replace_member)?),
         Action::Check { release, keys } => {
-            release.parse()?.check(keys, &release.work_directory)?;
+            release
+                .parse()?
+                .check(keys, &release.work_directory, &mut |line| println!("{line}"))?;
             println!("the release can be applied");
         }
         Action::Setup(args) => {

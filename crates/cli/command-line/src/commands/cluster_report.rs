@@ -27,6 +27,9 @@ pub struct ReportArgs {
     /// Query this node (host:port) instead of the local cluster. May be repeated.
     #[arg(long)]
     address: Vec<String>,
+    /// With --address: the cluster's secrets directory, whose data keys authenticate the request.
+    #[arg(long, value_name = "DIR", requires = "address")]
+    secrets: Option<PathBuf>,
     #[command(flatten)]
     tls: TlsArgs,
     /// With shards: the one whose nodes are asked.
@@ -43,7 +46,10 @@ pub struct ReportArgs {
 /// Queries every node and prints the latest reports. Returns false if the newest found a problem.
 pub fn run(args: &ReportArgs) -> Result<bool> {
     let mut addresses = args.address.clone();
-    let (mut tls, mut token) = (args.tls.tls()?, Token::None);
+    let (mut tls, mut token) = (
+        args.tls.tls()?,
+        args.secrets.as_deref().map_or(Token::None, operator_token),
+    );
     if addresses.is_empty() {
         let cluster = LocalCluster::open(&args.dir)?;
         let topology = &cluster.topology().shard(args.shard)?;

@@ -487,6 +487,13 @@ fn healthy_report(cluster: &LocalCluster, started_at: Instant, public_url: Optio
     for (host, purpose, address) in local_cluster::addresses(cluster).into_iter().chain(login) {
         lines.push(format!("{host:<8} {purpose:<12} {address}"));
     }
+    let key_file = cluster.secrets_dir().join("administrator");
+    if key_file.exists() {
+        lines.push(format!(
+            "The first administrator's key is in {} (SHANRAQ_KEY_FILE).",
+            key_file.display()
+        ));
+    }
     if cluster.topology().tls == Some(TlsMode::On) {
         let files = cluster.operator_files();
         let files = files.display();

@@ -35,6 +35,9 @@ pub struct UpgradeArgs {
     /// Keep the current rules version. Run `cluster activate` later to activate the new one.
     #[arg(long)]
     keep_rules: bool,
+    /// Upgrade although `node check-upgrade` finds that clients would be locked out or payments refused.
+    #[arg(long)]
+    accept_changes: bool,
     /// Print what would change and restart, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -103,6 +106,16 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
         topology.machines().next().is_some() || program.is_none() && !args.packages,
         "all hosts are pods, which get their software from images; set the new images in the topology and use --pods"
     );
+    if program.is_some() || args.pods {
+        let is_accepted = args.accept_changes || args.dry_run;
+        rollout::upgrade_check::require_accepted(
+            &topology,
+            &secrets,
+            is_accepted,
+            "pass --accept-changes",
+            &mut |line| println!("{line}"),
+        )?;
+    }
     if args.dry_run {
         require_no_pods(&topology)?;
         let mut lines = Vec::new();

@@ -56,7 +56,7 @@ pub fn run(args: &HealthArgs) -> Result<bool> {
 }
 
 /// Returns the address and options for reaching a configured node from its own machine.
-fn target_from_config(file: &Path) -> Result<(Address, Options)> {
+pub(super) fn target_from_config(file: &Path) -> Result<(Address, Options)> {
     let config = Config::read(file)?;
     let scheme = if config.loaded_tls.serves_tls() {
         "https"

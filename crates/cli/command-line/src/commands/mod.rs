@@ -15,6 +15,7 @@ mod backup_verify;
 pub mod bench;
 pub mod capacity;
 pub mod case;
+pub mod check_upgrade;
 pub mod cluster;
 pub mod cluster_activate;
 pub mod cluster_apply;

@@ -78,19 +78,39 @@ enum Action {
         /// The hold's name.
         name: String,
     },
-    /// Choose what happens to text with a card number.
+    /// Choose the fields in which what looks like a card number is stored instead of refused.
     CardNumbers {
         #[arg(value_enum, help = "The rule")]
         rule: CardNumberRule,
+        /// reference, account_number, aliases, mapping, statement, or a path such as metadata.order.
+        #[arg(value_name = "FIELD", required_if_eq("rule", "exempt"))]
+        fields: Vec<String>,
     },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum CardNumberRule {
-    /// Store it, and count it in a metric. This is the default.
-    Count,
-    /// Refuse the request.
+    /// Add these fields to the exempt ones.
+    Exempt,
+    /// End the exemption of these fields, or of all.
     Refuse,
+}
+
+impl CardNumberRule {
+    fn applied_to(self, exempt: &[String], fields: &[String]) -> SetCardNumberRule {
+        let changed: Vec<&String> = match self {
+            Self::Exempt => exempt.iter().chain(fields).collect(),
+            Self::Refuse => exempt
+                .iter()
+                .filter(|it| !fields.is_empty() && !fields.contains(it))
+                .collect(),
+        };
+        SetCardNumberRule {
+            refuse: Some(true),
+            exempt_fields: (changed.len() != exempt.len())
+                .then(|| changed.iter().map(|it| it.as_str().into()).collect()),
+        }
+    }
 }
 
 /// A retention period, or none.
@@ -181,12 +201,13 @@ pub fn run(args: &PrivacyArgs) -> Result<bool> {
                 name: name.as_str().into(),
             },
         )?,
-        Action::CardNumbers { rule } => client.put_as(
-            &format!("{PATH}/card-numbers"),
-            &SetCardNumberRule {
-                refuse: *rule == CardNumberRule::Refuse,
-            },
-        )?,
+        Action::CardNumbers { rule, fields } => {
+            let current = client.get_as::<PrivacyStatus>(PATH)?.body.card_number_exemptions;
+            client.put_as(
+                &format!("{PATH}/card-numbers"),
+                &rule.applied_to(&current, fields),
+            )?
+        }
     };
     let log_retention = match &args.action {
         Action::Status { topology: Some(file) } => {
@@ -286,12 +307,13 @@ fn print_status(status: &PrivacyStatus, log_retention: Option<String>) {
     }
     row(
         "card numbers",
-        if status.refuses_card_numbers {
-            "refused"
-        } else {
-            "counted"
-        }
-        .to_owned(),
+        match &status.card_number_exemptions[..] {
+            _ if !status.refuses_card_numbers => {
+                "counted, until the cluster activates its new rules".to_owned()
+            }
+            [] => "refused".to_owned(),
+            exempt => format!("refused, except in {}", exempt.join(", ")),
+        },
     );
     for hold in &status.legal_holds {
         let owner = hold.owner.map(|owner| format!("owner {owner}"));

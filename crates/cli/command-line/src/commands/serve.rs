@@ -26,6 +26,9 @@ pub struct ServeArgs {
     pub listen: Option<SocketAddr>,
     #[command(flatten)]
     key_store: super::key_store::KeyStoreArgs,
+    /// If a standalone ledger has no administrator, create one, and write their API key to this file.
+    #[arg(long, value_name = "FILE", env = "SHANRAQ_ADMINISTRATOR_KEY_FILE")]
+    pub administrator_key_file: Option<PathBuf>,
     /// Once serving, print one JSON object with the address on stdout.
     #[arg(long)]
     pub json: bool,
@@ -44,6 +47,10 @@ impl ServeArgs {
         if let Some(listen) = self.listen {
             config.server.listen = listen;
         }
+        config
+            .access
+            .administrator_key_file
+            .clone_from(&self.administrator_key_file);
         self.key_store.apply_to(&mut config);
         config.check()?;
         Ok(config)

@@ -73,6 +73,23 @@ fn stricter<T: Ord + Copy>(current: Option<T>, before: Option<T>, after: Option<
     current.into_iter().chain(lowered).min()
 }
 
+/// The rule that is in force after a lost change from `before` to `after`.
+fn stricter_rule(current: &AmountRule, before: Option<&AmountRule>, after: &AmountRule) -> AmountRule {
+    AmountRule {
+        amount_max: stricter(
+            current.amount_max,
+            before.and_then(|it| it.amount_max),
+            after.amount_max,
+        ),
+        daily_total_max: stricter(
+            current.daily_total_max,
+            before.and_then(|it| it.daily_total_max),
+            after.daily_total_max,
+        ),
+        exempt: &current.exempt & &after.exempt,
+    }
+}
+
 pub(super) struct Comparison<'a> {
     pub current: &'a Governance,
     pub tail: &'a Tail,
@@ -186,26 +203,21 @@ impl<'a> Comparison<'a> {
             Some(after) => after,
         };
         let mut rules = current.cloned().unwrap_or_default();
-        for (ledger, later) in &after.amounts {
-            let earlier = before.and_then(|it| it.amounts.get(ledger));
-            if earlier != Some(later) {
-                let rule = rules.amounts.entry(*ledger).or_insert_with(|| later.clone());
-                *rule = AmountRule {
-                    amount_max: stricter(
-                        rule.amount_max,
-                        earlier.and_then(|it| it.amount_max),
-                        later.amount_max,
-                    ),
-                    daily_total_max: stricter(
-                        rule.daily_total_max,
-                        earlier.and_then(|it| it.daily_total_max),
-                        later.daily_total_max,
-                    ),
-                    exempt: &rule.exempt & &later.exempt,
-                };
+        let stated = [before, Some(after)].into_iter().flatten();
+        let mut is_relaxed = false;
+        for &ledger in stated.flat_map(|it| it.amounts.keys()).collect::<BTreeSet<_>>() {
+            let [now, earlier, later] = self.controls().map(|it| it.amount_rule(ledger));
+            let kept = match later {
+                _ if earlier == later => continue,
+                None => now.cloned(),
+                Some(later) => Some(stricter_rule(now.unwrap_or(later), earlier, later)),
+            };
+            is_relaxed |= kept.as_ref() != later;
+            if let Some(kept) = kept.filter(|it| Some(it) != now) {
+                rules.amounts.insert(ledger, kept);
             }
         }
-        out.undo_if(rules != *after, "relaxing the approval rules");
+        out.undo_if(is_relaxed, "relaxing the approval rules");
         if current != Some(&rules) {
             self.carry_setting(out, "approval", Setting::Approval(Some(rules)));
         }

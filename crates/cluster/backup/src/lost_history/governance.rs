@@ -29,7 +29,11 @@ impl Governance {
     pub fn read(journal: &dyn BlockReader, last: Height) -> Result<Self> {
         let mut governance = Self::default();
         for block in journal.scan(Height(1)).take(usize::try_from(last.0)?) {
-            block?.entries.iter().for_each(|entry| governance.add(entry));
+            let block = block?;
+            if block.height == Height(1) {
+                governance.controls.begin_under(block.rules_version);
+            }
+            block.entries.iter().for_each(|entry| governance.add(entry));
         }
         Ok(governance)
     }
@@ -84,7 +88,7 @@ impl Governance {
                 let before = self.access.clone();
                 apply_what_is_valid(&mut self.access, at, command);
                 self.controls
-                    .record_access(&before, at, command, ChangeResult::Done);
+                    .record_access(&before, &self.access, at, command, ChangeResult::Done);
             }
             Command::Controls(command) if self.knows_subject_of(&command.action) => {
                 self.controls.apply(&self.access, at, command)

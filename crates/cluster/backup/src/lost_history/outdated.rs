@@ -44,6 +44,9 @@ pub(super) fn privacy_change(loss: &Loss, current: &Privacy, change: &PrivacyCha
                 }
                 PrivacySetting::Enable { .. } => current.keys().is_none(),
                 PrivacySetting::RefuseCardNumbers(refuses) => *refuses,
+                PrivacySetting::CardNumberExemptions(fields) => {
+                    fields.is_subset(current.card_number_exemptions())
+                }
                 PrivacySetting::Erase { .. } => true,
                 PrivacySetting::Adopt | PrivacySetting::Retention(_) => false,
             };

@@ -90,7 +90,8 @@ impl Review<'_> {
             Replicated::Access(at, command) => {
                 let before = self.access.clone();
                 let result = self.access.apply(at, &command);
-                self.controls.record_access(&before, at, &command, result);
+                self.controls
+                    .record_access(&before, &self.access, at, &command, result);
                 self.record_change(at, &command.encode());
             }
             Replicated::Controls(at, command) => {

@@ -42,6 +42,8 @@ pub struct Release {
     pub supported: Versions,
     /// The rules version that must be active afterwards.
     pub rules_version: Option<u32>,
+    /// Whether the operator accepts that an upgrade locks clients out or refuses payments.
+    pub accepts_changes: bool,
     /// The settings of the Vault that wraps the data keys, as in a key file.
     pub vault: Option<BTreeMap<String, String>>,
     pub operations: Operations,
@@ -58,7 +60,12 @@ impl Release {
     ///
     /// # Errors
     /// It cannot; the error says why.
-    pub fn check(&self, keys: &Path, work_directory: &Path) -> Result<(), ClusterError> {
+    pub fn check(
+        &self,
+        keys: &Path,
+        work_directory: &Path,
+        print: &mut dyn FnMut(&str),
+    ) -> Result<(), ClusterError> {
         let mut entries = Entries::read(keys)?;
         let mut record = Record::take(&mut entries)?;
         if record.topology_file.is_empty() {
@@ -87,6 +94,16 @@ impl Release {
             // An operator may have activated rules with `shanraq cluster activate`.
             let active = active_rules_version(&topology, &secrets_dir)?;
             record.versions.rules = record.versions.rules.max(active.unwrap_or(0));
+            if active.is_some_and(|it| it < self.supported.rules) {
+                let acceptance = "set rollout.acceptChanges to true";
+                crate::upgrade_check::require_accepted(
+                    &topology,
+                    &secrets_dir,
+                    self.accepts_changes,
+                    acceptance,
+                    print,
+                )?;
+            }
         }
         shard_record::require_rules(self.topology.shard_count(), record.versions.rules)?;
         record.admit(self)

@@ -159,6 +159,7 @@ mod tests {
             topology: chart::parse(&fields.to_string()).unwrap(),
             supported,
             rules_version: None,
+            accepts_changes: false,
             vault: None,
             operations: crate::helm::Operations::default(),
             volumes: BTreeMap::new(),

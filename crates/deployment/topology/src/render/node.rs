@@ -159,7 +159,7 @@ pub(super) fn optional_table(name: &str, settings: Option<&impl Serialize>) -> S
     format!("\n{}", table.expect("strings and paths serialize to TOML"))
 }
 
-/// The verifier of the first administrator's key, the audit trail, and the identity providers that may use TLS 1.2.
+/// The verifier of the first administrator's key, and the identity providers that may use TLS 1.2.
 fn access_table(topology: &Topology, secrets: &Secrets) -> String {
     let verifier = secrets.administrator_key.as_ref().and_then(|key| {
         let keys = KeyRing::parse(&secrets.ledger_keys).ok()?;
@@ -169,9 +169,6 @@ fn access_table(topology: &Topology, secrets: &Secrets) -> String {
     let mut lines = verifier.map_or(String::new(), |StoredAccessKey { id, data_key, mac }| {
         format!("administrator = \"{id} {data_key} {mac}\"\n")
     });
-    if secrets.enables_audit {
-        lines += "enable_audit = true\n";
-    }
     if !topology.tls12_issuers.is_empty() {
         let urls = toml::Value::from(topology.tls12_issuers.clone());
         lines += &format!("tls12_issuers = {urls}\n");

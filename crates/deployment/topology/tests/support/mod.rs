@@ -235,7 +235,6 @@ pub fn fixed_secrets() -> Secrets {
         projector: secret("projector"),
         patroni_rest: secret("rest"),
         ledger_keys: secret("ledger-keys"),
-        enables_audit: false,
         postgres_ca: None,
         enables_rejoin: false,
         administrator_key: None,

@@ -38,6 +38,11 @@ impl Compliance {
         self.customers.setting.unwrap_or(self.customers.is_on_by_default)
     }
 
+    /// Makes owners customers, unless somebody has declared that the field means something else.
+    pub(crate) fn treat_owners_as_customers(&mut self) {
+        self.customers.is_on_by_default = true;
+    }
+
     /// What somebody has set [`Self::owners_are_customers`] to.
     #[must_use]
     pub fn customer_setting(&self) -> Option<bool> {
@@ -118,12 +123,6 @@ impl Compliance {
 }
 
 impl Controls {
-    /// Makes owners customers by default. An older ledger may use the owner for something else, such as a branch.
-    pub fn begin_with_customers(&mut self) {
-        self.compliance.customers.is_on_by_default = true;
-        self.revision += 1;
-    }
-
     /// Freezes accounts, each given with its owner. It skips those whose customer has been unfrozen since they were found.
     ///
     /// [`Compliance::revision`] stays, because commands name it, and the verifier does not repeat this step.

@@ -37,6 +37,7 @@ impl Action {
                 Kind::Exception
             }
             Self::CloseCase { .. } => Kind::CloseControlCase,
+            Self::AdoptDefaults { .. } => Kind::AdoptDefaults,
             Self::StartLog(_) => Kind::StartLog,
             Self::Audit(_) => Kind::AuditRecords,
             Self::AuditIntents(_) => Kind::AuditIntents,
@@ -108,7 +109,8 @@ impl Setting {
                 PrivacySetting::Enable { .. }
                 | PrivacySetting::Adopt
                 | PrivacySetting::Retention(_)
-                | PrivacySetting::RefuseCardNumbers(_) => Kind::PrivacySettings,
+                | PrivacySetting::RefuseCardNumbers(_)
+                | PrivacySetting::CardNumberExemptions(_) => Kind::PrivacySettings,
                 PrivacySetting::Erase { .. } => Kind::Erase,
                 PrivacySetting::ReleaseHold(_) => Kind::ReleaseLegalHold,
             },

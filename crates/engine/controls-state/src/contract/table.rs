@@ -44,6 +44,8 @@ macro_rules! contracts {
 contracts! {
     Epoch "A writer's term, or a new rules version":
         Internal, Local, System, None, None;
+    AdoptDefaults "Give an upgraded ledger the defaults of its new rules version":
+        Internal, Replicated, System, None, None;
     CreateAccounts "Create accounts":
         Replayed, Local, Never("moves no money"), AccountKey, Account;
     CreateTransfers "Transfers, holds, captures and refunds":

@@ -83,8 +83,10 @@ pub enum PrivacySetting {
     ReleaseHold(String),
     /// Replaces the retention periods.
     Retention(Retention),
-    /// Refuses text with card numbers, or only counts it.
+    /// Refuses text with card numbers, or only counts it. It has no effect from [`crate::FAIL_CLOSED_SINCE`].
     RefuseCardNumbers(bool),
+    /// Replaces the fields in which what looks like a card number is stored.
+    CardNumberExemptions(std::collections::BTreeSet<String>),
 }
 
 impl PrivacyAction {
@@ -115,7 +117,7 @@ impl PrivacySetting {
             }
             Self::ReleaseHold(name) => format!("legal hold {name}"),
             Self::Retention(_) => "retention periods".to_owned(),
-            Self::RefuseCardNumbers(_) => "card numbers".to_owned(),
+            Self::RefuseCardNumbers(_) | Self::CardNumberExemptions(_) => "card numbers".to_owned(),
         }
     }
 }
@@ -161,6 +163,13 @@ impl Privacy {
             PrivacySetting::RefuseCardNumbers(refuses) => {
                 let text = |refuses: bool| if refuses { "refused" } else { "counted" }.to_owned();
                 (text(self.refuses_card_numbers), text(*refuses))
+            }
+            PrivacySetting::CardNumberExemptions(fields) => {
+                let text = |fields: &std::collections::BTreeSet<String>| {
+                    let lines = fields.iter().map(|it| format!("\nstored forever in {it:?}"));
+                    "refused".to_owned() + &lines.collect::<String>()
+                };
+                (text(&self.card_number_exemptions), text(fields))
             }
         }
     }

@@ -39,6 +39,8 @@ pub struct Privacy {
     retention: Retention,
     last_expiry: Option<(u64, ExpiryCounts)>,
     refuses_card_numbers: bool,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    card_number_exemptions: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_uncapped: bool,
 }
@@ -245,10 +247,16 @@ impl Privacy {
         self.last_expiry
     }
 
-    /// Whether text with a card number is refused, instead of only counted.
+    /// Whether text with a card number is refused even before [`crate::FAIL_CLOSED_SINCE`].
     #[must_use]
     pub fn refuses_card_numbers(&self) -> bool {
         self.refuses_card_numbers
+    }
+
+    /// The fields in which what looks like a card number is stored.
+    #[must_use]
+    pub fn card_number_exemptions(&self) -> &BTreeSet<String> {
+        &self.card_number_exemptions
     }
 
     /// Applies a change. It never panics, because a restore also applies changes from other timelines.
@@ -288,6 +296,7 @@ impl Privacy {
                 self.last_expiry = None;
             }
             PrivacySetting::RefuseCardNumbers(refuses) => self.refuses_card_numbers = *refuses,
+            PrivacySetting::CardNumberExemptions(fields) => self.card_number_exemptions.clone_from(fields),
         }
     }
 

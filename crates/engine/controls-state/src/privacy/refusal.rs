@@ -101,7 +101,9 @@ impl Privacy {
                 Refusal::PrivacyIsOff,
             ),
             PrivacySetting::ReleaseHold(name) => require(self.holds.contains_key(name), Refusal::NoSuchHold),
-            PrivacySetting::Enable { .. } | PrivacySetting::RefuseCardNumbers(_) => Ok(()),
+            PrivacySetting::Enable { .. }
+            | PrivacySetting::RefuseCardNumbers(_)
+            | PrivacySetting::CardNumberExemptions(_) => Ok(()),
         }
     }
 

@@ -162,3 +162,11 @@ pub const MEMORY_LOW: ProblemKind = ProblemKind {
     grace_s: 0,
     remedy: "Give the node more memory, or add a shard in a process of its own; see docs/reference/limits.md.",
 };
+
+pub const RULES_OUTDATED: ProblemKind = ProblemKind {
+    code: "NOD-0055",
+    title: "the ledger runs under an earlier release's defaults",
+    effect: Reported,
+    grace_s: 10,
+    remedy: "Upgrade every node and shard. In a cluster, then run `shanraq cluster activate`.",
+};

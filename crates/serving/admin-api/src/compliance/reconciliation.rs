@@ -284,7 +284,7 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     };
     let (is_dry_run, redacts) = (
         params::flag("dry_run", dry_run)?,
-        state.gateway.refuses_card_numbers(),
+        state.gateway.refuses_card_numbers_in("statement"),
     );
     let permit = Arc::new(state.reconciliation_worker.acquire(call.deadline).await?);
     // Planning consumes the statements, so a second attempt needs the file. It is kept compressed.

@@ -124,21 +124,6 @@ async fn set_mapping(
     json_response(&payment_mapping(stored.ok_or(ApiError::Internal)?))
 }
 
-/// Refuses a whole file before any of it is booked or quoted in a report.
-pub(crate) fn refuse_card_numbers(state: &ApiState, file: &[u8]) -> Result<(), ApiError> {
-    if state.gateway.refuses_card_numbers() {
-        for (number, line) in (1..).zip(String::from_utf8_lossy(file).lines()) {
-            // After a comma, a number would be taken for the decimal places of an amount.
-            if let Some(cell) = line.split(',').find(|cell| card_numbers::contains(cell)) {
-                state
-                    .gateway
-                    .check_for_card_number(&format!("line {number} of the file"), cell)?;
-            }
-        }
-    }
-    Ok(())
-}
-
 /// Reads the file and the options that plans and uploads share.
 async fn read_upload(
     state: &ApiState,
@@ -147,7 +132,6 @@ async fn read_upload(
     mut input: Input<FileBody>,
 ) -> Result<Upload, ApiError> {
     let file = input.read_file(state, call).await?;
-    refuse_card_numbers(state, &file)?;
     let confirmation = confirm.map(str::parse).transpose();
     let confirmation = confirmation.map_err(|_| {
         ApiError::invalid_parameter(

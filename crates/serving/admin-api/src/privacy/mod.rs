@@ -51,7 +51,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
             .rest(RestBinding::new("PUT", "/v1/privacy/retention")
                 .max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422]))
             .handler(set_retention),
-        Operation::new(Writer, Permission::Privacy, "setCardNumberRule", "Refuse text with a card number, or only count it.")
+        Operation::new(Writer, Permission::Privacy, "setCardNumberRule", "Choose the fields in which what looks like a card number is stored instead of refused.")
             .changes_state()
             .rest(RestBinding::new("PUT", "/v1/privacy/card-numbers")
                 .max_body_bytes(SMALL_BODY_BYTES_MAX).error_statuses(&[422]))
@@ -121,7 +121,8 @@ async fn status(state: &ApiState, call: &Call) -> RestResult<PrivacyStatus> {
         }),
         other_retention,
         legal_holds: holds,
-        refuses_card_numbers: privacy.refuses_card_numbers(),
+        refuses_card_numbers: state.gateway.refuses_card_numbers(),
+        card_number_exemptions: privacy.card_number_exemptions().iter().cloned().collect(),
     })
 }
 
@@ -206,8 +207,51 @@ async fn set_card_number_rule(
     call: Call,
     mut input: Input<SetCardNumberRule>,
 ) -> RestResult<PrivacyStatus> {
-    let SetCardNumberRule { refuse } = input.read(&state, &call).await?.parse()?;
-    change(&state, &call, PrivacySetting::RefuseCardNumbers(refuse)).await
+    let SetCardNumberRule {
+        refuse,
+        exempt_fields,
+    } = input.read(&state, &call).await?.parse()?;
+    if refuse == Some(false) {
+        return Err(invalid_field(
+            "refuse",
+            "must be true; list the fields that may be stored in exempt_fields",
+        ));
+    }
+    let setting = match exempt_fields {
+        Some(fields) => PrivacySetting::CardNumberExemptions(exemptions(fields)?),
+        None if state.gateway.refuses_card_numbers() => return status(&state, &call).await,
+        None => PrivacySetting::RefuseCardNumbers(true),
+    };
+    change(&state, &call, setting).await
+}
+
+fn exemptions(
+    fields: Vec<api_types::values::ShortText>,
+) -> Result<std::collections::BTreeSet<String>, ApiError> {
+    const EXEMPTIONS_MAX: usize = 64;
+    if fields.len() > EXEMPTIONS_MAX {
+        return Err(invalid_field(
+            "exempt_fields",
+            format!("must have at most {EXEMPTIONS_MAX} items"),
+        ));
+    }
+    let checked = |(index, field): (usize, api_types::values::ShortText)| {
+        let is_member = field
+            .0
+            .strip_prefix("metadata.")
+            .is_some_and(|name| !name.is_empty() && !card_numbers::contains(name));
+        match is_member || gateway::EXEMPTABLE_FIELDS.contains(&field.0.as_str()) {
+            true => Ok(field.0),
+            false => Err(invalid_field(
+                &format!("exempt_fields/{index}"),
+                format!(
+                    "must be metadata.NAME, or one of {}",
+                    gateway::EXEMPTABLE_FIELDS.join(", ")
+                ),
+            )),
+        }
+    };
+    fields.into_iter().enumerate().map(checked).collect()
 }
 
 fn selection(

@@ -1,6 +1,5 @@
 //! Handlers that preview and book a CSV file of journal entries.
 
-use crate::payment_files::refuse_card_numbers;
 use access_state::PROBE_LEDGER;
 use api::error::ApiError;
 use api::operations::RequiredNode::{Reader, Writer};
@@ -104,12 +103,11 @@ async fn read(
     mut input: Input<FileBody>,
 ) -> Result<(Vec<JournalEntry>, JournalFile), ApiError> {
     let bytes = input.read_file(state, call).await?;
-    let (gateway, request, owned_state) = (&*state.gateway, call.auth_request(), state.clone());
+    let (gateway, request) = (&*state.gateway, call.auth_request());
     gateway.require_all_books(request)?;
     let parse = move || {
         let text =
             accounting_files::decode(&bytes, FILE_BYTES_MAX).map_err(|error| ApiError::from(&error))?;
-        refuse_card_numbers(&owned_state, text.as_bytes())?;
         accounting_files::read_journal(&text).map_err(|error| ApiError::from(&error))
     };
     let stated = state.plan_workers.run(call.deadline, parse).await?;

@@ -76,8 +76,25 @@ pub async fn start_member_with_unknown_lag(writer: WriterLocation) -> Server {
         .0
 }
 
+/// All members have the same data keys, with which they prove themselves to each other.
+fn use_cluster_keys(options: &mut node::NodeOptions) {
+    static KEYS: std::sync::LazyLock<Vec<u8>> = std::sync::LazyLock::new(|| {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("keys");
+        storage::KeyRing::read_or_create(&storage::FileSystem, &file).unwrap();
+        std::fs::read(file).unwrap()
+    });
+    let file = node::DataLayout::new(options).key_file;
+    std::fs::write(&file, &*KEYS).unwrap();
+    std::fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+}
+
+pub fn member_proof(server: &Server) -> String {
+    storage::member_proofs(server.node.keys()).swap_remove(0)
+}
+
 async fn serve(member: StubMember, config: ApiConfig) -> (Server, SocketAddr) {
-    let mut server = Server::start().await;
+    let mut server = Server::start_with(ApiConfig::default(), use_cluster_keys).await;
     let listen = || TcpListener::bind("127.0.0.1:0");
     let (api, members) = (listen().await.unwrap(), listen().await.unwrap());
     server.address = api.local_addr().unwrap();

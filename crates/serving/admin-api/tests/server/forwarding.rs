@@ -1,6 +1,6 @@
 //! What a member forwards to the writer, and when forwarded headers are trusted, against real nodes.
 
-use crate::connections::start_member_with_listener;
+use crate::connections::{member_proof, start_member_with_listener};
 use crate::support::Server;
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, Response};
@@ -102,7 +102,7 @@ async fn account_creators(node: &Server) -> Vec<u128> {
         .unwrap()
         .into_inner();
     let mut creators = Vec::new();
-    while creators.len() < 2 {
+    while creators.len() < 3 {
         let block = feed.message().await.unwrap().unwrap();
         let entries = block.entries.into_iter();
         let account_entries =
@@ -113,7 +113,7 @@ async fn account_creators(node: &Server) -> Vec<u128> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_forwarded_caller_is_trusted_only_at_the_member_listener() {
+async fn a_forwarded_caller_is_trusted_only_with_a_proof_of_the_data_keys() {
     let (mut writer, members_address) = start_member_with_listener(WriterLocation::Local).await;
     let api_address = writer.address;
     // An earlier release could add a user before the first administrator.
@@ -129,17 +129,26 @@ async fn a_forwarded_caller_is_trusted_only_at_the_member_listener() {
         deadline: None,
     };
     writer.node.submit_and_wait(request).await.unwrap();
-    let claimed_headers = [JSON, ("shanraq-actor", "1"), ("shanraq-forwarded-by", "member")];
-    for (id, address) in [(1, api_address), (2, members_address)] {
+    let proof = member_proof(&writer);
+    for (id, address, proof) in [
+        (1, api_address, ""),
+        (2, members_address, ""),
+        (3, members_address, &proof),
+    ] {
         writer.address = address;
+        let headers = [JSON, ("shanraq-actor", "1"), (connect::MEMBER_HEADER, proof)];
         let account = format!(r#"{{"accounts":[{{"id":{id},"ledger":7,"code":1}}]}}"#);
-        let create_account = writer.send("POST", "/v1/accounts", &claimed_headers, account.as_bytes());
-        create_account.await.ok();
+        writer
+            .send("POST", "/v1/accounts", &headers, account.as_bytes())
+            .await
+            .ok();
     }
-    assert_eq!(account_creators(&writer).await, [0, 1]);
-    let malformed = [("shanraq-actor", "me")];
+    assert_eq!(account_creators(&writer).await, [0, 0, 1]);
+    let malformed = [("shanraq-actor", "me"), (connect::MEMBER_HEADER, &proof)];
     let response = writer.send("GET", "/v1/accounts/1", &malformed, b"").await;
     assert_eq!(response.problem(400)["header"], "shanraq-actor");
-    writer.address = api_address;
-    writer.send("GET", "/v1/accounts/1", &malformed, b"").await.ok();
+    writer
+        .send("GET", "/v1/accounts/1", &malformed[..1], b"")
+        .await
+        .ok();
 }

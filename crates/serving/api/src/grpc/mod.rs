@@ -112,7 +112,7 @@ impl Ledger for Service {
     ) -> GrpcResult<v1::CreateAccountsReply> {
         self.handle(request, |call, request| async move {
             let (metadata, _, request) = request.into_parts();
-            let mut events = accounts_from_wire(&self.state, request)?;
+            let mut events = accounts_from_wire(&self.state, call.deadline, request).await?;
             let kind_and_count = (RequestKind::Accounts, events.events.len());
             let key = self
                 .state
@@ -409,8 +409,9 @@ fn compact_metadata(json: &str, field_name: impl FnOnce() -> String) -> Result<O
     Ok(Some(compacted))
 }
 
-fn accounts_from_wire(
+async fn accounts_from_wire(
     state: &ApiState,
+    deadline: std::time::Instant,
     request: v1::CreateAccountsRequest,
 ) -> Result<Events<Account>, ApiError> {
     check_count(request.accounts.len(), || {
@@ -426,7 +427,7 @@ fn accounts_from_wire(
             metadata.push((index, json));
         }
     }
-    Ok(state.gateway.build_accounts(accounts, metadata)?)
+    Ok(state.gateway.build_accounts(deadline, accounts, metadata).await?)
 }
 
 fn transfers_from_wire(state: &ApiState, request: v1::CreateTransfersRequest) -> Result<Payments, ApiError> {
@@ -452,7 +453,7 @@ fn transfers_from_wire(state: &ApiState, request: v1::CreateTransfersRequest) ->
             references.extend(parts.reference.map(|reference| (index, reference.to_owned())));
         }
     }
-    Ok(state.gateway.build_payments(transfers, metadata, references)?)
+    Ok(state.gateway.build_payments(transfers, metadata, references))
 }
 
 fn description_from_request(request: v1::DescribeLedgerRequest) -> Result<LedgerDescription, ApiError> {

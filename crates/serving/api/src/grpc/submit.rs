@@ -205,7 +205,9 @@ async fn submit(
         ..call.auth_request()
     };
     let write = match request.body {
-        Some(submit_request::Body::Accounts(request)) => Write::Accounts(accounts_from_wire(state, request)?),
+        Some(submit_request::Body::Accounts(request)) => {
+            Write::Accounts(accounts_from_wire(state, auth_request.deadline, request).await?)
+        }
         Some(submit_request::Body::Transfers(request)) => {
             Write::Transfers(transfers_from_wire(state, request)?)
         }

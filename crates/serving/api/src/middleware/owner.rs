@@ -1,4 +1,4 @@
-//! Until a standalone ledger has an administrator, its node serves only its owner.
+//! Until a ledger has an administrator, a node serves only its owner.
 //!
 //! Loopback alone proves nothing: other Unix users can connect, and so can any web page whose host name has been pointed at
 //! 127.0.0.1 (DNS rebinding).

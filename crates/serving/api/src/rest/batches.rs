@@ -159,7 +159,10 @@ async fn create_accounts(
         },
         |account, id| account.id = AccountId(id),
     );
-    let events = state.gateway.build_accounts(batch.events, batch.metadata)?;
+    let events = state
+        .gateway
+        .build_accounts(call.deadline, batch.events, batch.metadata)
+        .await?;
     let replies = state
         .gateway
         .writes
@@ -192,7 +195,7 @@ async fn create_transfers(
     );
     let events = state
         .gateway
-        .build_transfers(batch.events, batch.metadata, batch.references)?;
+        .build_transfers(batch.events, batch.metadata, batch.references);
     let replies = state
         .gateway
         .writes
@@ -201,7 +204,10 @@ async fn create_transfers(
     let results = replies
         .iter()
         .zip(ids)
-        .map(|(reply, id)| views::transfer_result(reply, id))
+        .enumerate()
+        .map(|(index, (reply, id))| {
+            views::transfer_result(reply, id).with_refused_field(replies.refused_field(index))
+        })
         .collect();
     rendered_response(&views::Results { results })
 }

@@ -89,7 +89,7 @@ async fn admit_request(
         None => Arc::new(caller),
     };
     // The node that forwarded a request has checked it, and has removed its `Host`.
-    if listener_kind == ListenerKind::Api && !caller.is_forwarded {
+    if !caller.is_forwarded {
         cross_site::require_same_origin(request, state.config.relying_party.as_ref())?;
         if is_for_owner_only(state, operation, &caller, request) {
             owner::require_owner(request, client_of(request)?)?;

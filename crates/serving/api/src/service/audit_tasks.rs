@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 /// Only nodes of the cluster may call a path with this prefix.
 pub(crate) const COMMIT_PATH: &str = "/shanraq.members.v1.Members/CommitAuditRecords";
-/// A crash loses the records of the reads and refusals of at most this long, plus the time of one sync.
+/// A crash loses the records that no response waits for, of at most this long, plus the time of one sync.
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 const COLLECT_INTERVAL: Duration = Duration::from_secs(5);

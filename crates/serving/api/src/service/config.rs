@@ -56,8 +56,8 @@ pub struct ApiConfig {
     pub monitoring: Arc<dyn Monitoring>,
     /// Whether to serve a read-only, point-in-time view that rejects all changes. Default: false.
     pub is_read_only: bool,
-    /// Whether only the node's owner is served while the ledger has no administrator. A load balancer hides who connects,
-    /// so a cluster cannot tell. Default: true.
+    /// Whether only the node's owner is served while the ledger has no administrator. No configuration file can
+    /// change it. Default: true.
     pub requires_owner: bool,
     /// Whether the writer turns the audit trail on if nobody has ever set it. Default: false.
     pub enables_audit: bool,

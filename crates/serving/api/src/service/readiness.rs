@@ -62,6 +62,16 @@ fn all_problems(state: &ApiState) -> Vec<Problem> {
         None => Some("this node's lag behind the writer is unknown".to_owned()),
     });
     list.set_for(&problems::LAGGING, "writer", lag);
+    let awaits_upgrade = !state.config.is_read_only && state.gateway.controls.awaits_upgrade();
+    list.set(
+        &problems::RULES_OUTDATED,
+        awaits_upgrade.then(|| {
+            format!(
+                "rules version {} is not active on every shard",
+                ledger::RULES_VERSION
+            )
+        }),
+    );
     let failures = state.config.tasks.failures(Instant::now());
     list.set(
         &problems::TASK_FAILING,

@@ -70,6 +70,7 @@ impl Controls {
         sha256: String,
         plan: Payments,
     ) -> Result<(), AuthError> {
+        plan.require_no_card_number()?;
         // The approval books nothing by itself, so this is safe for a program that did not ask for it.
         let mut caller = request.caller.clone();
         caller.wants_proposal = Some(true);

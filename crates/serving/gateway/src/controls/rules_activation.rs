@@ -1,7 +1,15 @@
-//! Activates newer rules versions.
+//! Activates newer rules versions, and has an upgraded ledger adopt their defaults.
 
 use crate::{AuthError, Controls, Request};
-use node::{Preconditions, Reply, RequestBody};
+use controls_state::{Action, FAIL_CLOSED_SINCE};
+use ledger::{ActorId, RULES_VERSION};
+use node::{Preconditions, Reply, RequestBody, ShardId};
+use runtime::tasks::{AsyncTasks, Schedule};
+use std::time::Duration;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// After this, a node that cannot write or lacks a shard starts to serve, and upgrades its ledger later.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn unexpected_reply(reply: &Reply) -> AuthError {
     tracing::error!(?reply, "the node's reply does not match the kind of request");
@@ -23,37 +31,78 @@ impl Controls {
         }
     }
 
-    /// Activates the rules that a standalone node needs although no request asks for them: those of shard 0, and
-    /// those that lift a cap before it drops a case.
-    pub fn start_activating_rules(&self, tasks: &mut runtime::tasks::AsyncTasks) {
-        const CHECK_INTERVAL: std::time::Duration = std::time::Duration::from_millis(250);
-        if self.is_in_cluster || self.node.rules_version() >= ledger::RULES_VERSION {
+    /// Whether the ledger still has the defaults of an earlier release. Only shard 0 reports that.
+    #[must_use]
+    pub fn awaits_upgrade(&self) -> bool {
+        self.shard() == ShardId::FIRST
+            && self.node.status().height.0 > 0
+            && !self.node.controls().has_safe_defaults()
+    }
+
+    /// Brings a ledger from an earlier release up to date. A standalone node has done so when this returns, unless one
+    /// of its shards is missing. A cluster waits for its operator.
+    pub async fn start_upgrade(&self, tasks: &mut AsyncTasks) {
+        if self.node.rules_version() >= RULES_VERSION && !self.awaits_upgrade() {
             return;
         }
-        let schedule = runtime::tasks::Schedule::new("rules-activation", CHECK_INTERVAL);
+        if !self.is_in_cluster && self.shard() == ShardId::FIRST {
+            let finished = async {
+                while self.upgrade().await.is_err() || self.awaits_upgrade() {
+                    tokio::time::sleep(CHECK_INTERVAL).await;
+                }
+            };
+            _ = tokio::time::timeout(START_TIMEOUT, finished).await;
+        }
+        let schedule = Schedule::new("rules-activation", CHECK_INTERVAL);
         tasks.spawn(schedule, self.clone(), |gateway| {
             Box::pin(async move {
-                gateway.activate_needed_rules().await;
+                // The next run repeats a step that is rejected, and the node lists a problem meanwhile.
+                _ = gateway.upgrade().await;
                 Ok(())
             })
         });
     }
 
-    async fn activate_needed_rules(&self) {
-        if self.node.rules_version() >= ledger::RULES_VERSION {
-            return;
+    async fn upgrade(&self) -> Result<(), AuthError> {
+        if !self.is_in_cluster && self.node.rules_version() < RULES_VERSION {
+            self.activate_own_rules().await?;
         }
-        let needed = if self.shard() == node::ShardId::FIRST {
-            self.node
-                .controls()
-                .is_near_a_cap()
-                .then_some(controls_state::UNCAPPED_SINCE)
-        } else {
-            self.node.first_shard_rules_version().await
+        // A shard with an earlier binary could not read the command.
+        if self.awaits_upgrade()
+            && self.node.is_first_writer()
+            && self.node.rules_version() >= FAIL_CLOSED_SINCE
+            && self.node.is_active_everywhere(FAIL_CLOSED_SINCE).await
+        {
+            let mut ledgers_in_use = std::collections::BTreeSet::new();
+            for it in self.node.list_ledgers(None).await? {
+                if self.node.trial_balance(it.ledger).await?.account_count > 0 {
+                    ledgers_in_use.insert(it.ledger.0);
+                }
+            }
+            self.submit_as_system(Action::AdoptDefaults { ledgers_in_use })
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// An added shard follows shard 0.
+    async fn activate_own_rules(&self) -> Result<(), AuthError> {
+        let wanted = match self.shard() == ShardId::FIRST {
+            true => Some(RULES_VERSION),
+            false => self.node.first_shard_rules_version().await,
         };
-        if let Some(version) = needed.filter(|it| *it <= ledger::RULES_VERSION) {
-            // The next run repeats a request that is rejected.
-            drop(self.require_rules(version));
+        if let Some(version) = wanted.filter(|it| *it > self.node.rules_version() && *it <= RULES_VERSION) {
+            let activation = node::Request {
+                actor: ActorId(0),
+                body: RequestBody::ActivateRules(version),
+                deadline: None,
+            };
+            self.node.submit_and_wait(activation).await?;
+            tracing::warn!(
+                version,
+                "activated a newer rules version; no earlier release can open this ledger now"
+            );
         }
+        Ok(())
     }
 }

@@ -5,6 +5,7 @@
 //! of becoming an error.
 
 use crate::accounts::account_ids;
+use crate::card_number_rule::Withheld;
 use crate::reads::read_filter::ReadFilter;
 use crate::writes::effects::resolves_hold;
 use crate::{AuthError, Reads};
@@ -32,6 +33,7 @@ pub struct TransferResults {
     notes: Vec<ResultNotes>,
     /// A retry is then answered without the totals of another shard's account, which are zero in its reply.
     is_sharded: bool,
+    withheld: Withheld,
 }
 
 impl TransferResults {
@@ -40,7 +42,22 @@ impl TransferResults {
             replies,
             is_sharded,
             notes: Vec::new(),
+            withheld: Withheld::new(),
         }
+    }
+
+    pub(crate) fn add_card_numbers(&mut self, withheld: Withheld) {
+        for (index, _) in withheld.iter().filter(|(_, field)| field.is_some()) {
+            self.notes.resize(self.replies.len(), ResultNotes::default());
+            self.notes[*index].refused_by = Some(Control::CardNumber);
+        }
+        self.withheld = withheld;
+    }
+
+    /// The field whose card number has kept the transfer at `index` out of the ledger.
+    #[must_use]
+    pub fn refused_field(&self, index: usize) -> Option<&str> {
+        self.withheld.get(&index)?.as_deref()
     }
 
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&TransferReply, ResultNotes)> {
@@ -138,6 +155,7 @@ impl Reads {
             replies,
             notes,
             is_sharded: self.node.shard_count() > 1,
+            withheld: Withheld::new(),
         }
     }
 

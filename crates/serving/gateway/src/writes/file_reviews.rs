@@ -96,6 +96,7 @@ impl Writes {
         payments: Payments,
     ) -> Result<BTreeMap<TransferId, ReviewState>, AuthError> {
         self.require_may_book(request, &payments.events).await?;
+        payments.require_no_card_number()?;
         let mut states = self.compare_with_reviews(&payments)?;
         if !request.caller.wants_review {
             return Ok(states);

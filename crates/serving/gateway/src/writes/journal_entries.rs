@@ -207,6 +207,9 @@ impl Writes {
                 .any(|it| matches!(it, TransferRecord::Failed { .. }))
             {
                 let payments = self.build_transaction(Some(id), legs, &entry.text)?;
+                if let Some(field) = payments.card_numbers.get(&0) {
+                    return Ok(EntryOutcome::Refused(format!("{field} holds a card number")));
+                }
                 chains.push(Chain {
                     position,
                     id,

@@ -3,6 +3,7 @@
 
 use crate::accounts::ledger_event;
 use crate::action::{CREATE_ACCOUNTS, CREATE_TRANSFERS, DESCRIBE_LEDGER};
+use crate::card_number_rule::{Withheld, add_withheld};
 use crate::controls::rules_activation::unexpected_reply;
 use crate::enforcer::QueuedWrite;
 use crate::reads::read_filter::ReadFilter;
@@ -76,6 +77,7 @@ pub(crate) struct ResultRestriction {
     transfers: Vec<Transfer>,
     /// For looking up which control refused a transfer.
     transfer_ids: Vec<TransferId>,
+    pub(crate) withheld: Withheld,
 }
 
 impl Write {
@@ -101,6 +103,10 @@ impl Write {
         }
     }
 
+    pub(crate) fn has_card_numbers(&self) -> bool {
+        matches!(self, Self::Transfers(payments) if !payments.card_numbers.is_empty())
+    }
+
     pub(crate) fn accounts(&self) -> &[Account] {
         match self {
             Self::Accounts(events) => &events.events,
@@ -121,6 +127,10 @@ impl Write {
                 metadata: std::mem::take(&mut from.metadata),
             }
         }
+        assert!(
+            !self.has_card_numbers(),
+            "a card number must not reach the journal"
+        );
         match self {
             Self::Transfers(payments) if is_refund => RequestBody::Refund(take(&mut payments.stored)),
             Self::Accounts(events) => RequestBody::CreateAccounts(take(events)),
@@ -158,7 +168,8 @@ impl Writes {
         let filter = self.reads.write_result_filter(request.caller);
         let is_restricted = !filter.shows_all_records() || !filter.shows_all_totals();
         let transfers = write.transfers();
-        (is_restricted || !transfers.is_empty() && self.node.uses_compliance()).then(|| {
+        let can_be_refused = !transfers.is_empty() && self.node.uses_compliance() || write.has_card_numbers();
+        (is_restricted || can_be_refused).then(|| {
             Box::new(ResultRestriction {
                 filter,
                 accounts: write.accounts().iter().map(|account| account.id).collect(),
@@ -168,6 +179,7 @@ impl Writes {
                     Vec::new()
                 },
                 transfer_ids: transfers.iter().map(|transfer| transfer.id).collect(),
+                withheld: Withheld::new(),
             })
         })
     }
@@ -220,6 +232,11 @@ impl Writes {
                 tokio::time::timeout_at(pending.deadline.into(), Box::pin(metadata.reconcile(reply))).await;
             reply = reconciled.map_err(|_| AuthError::OutcomeUnknown)??;
         }
+        if let (Reply::Transfers(replies), Some(restriction)) = (&mut reply, &pending.restriction)
+            && !restriction.withheld.is_empty()
+        {
+            *replies = add_withheld(&restriction.withheld, std::mem::take(replies));
+        }
         Ok((reply, pending.restriction))
     }
 
@@ -239,6 +256,7 @@ impl Writes {
             filter,
             transfers,
             transfer_ids,
+            withheld,
             ..
         } = *restriction;
         let mut results = match transfers.is_empty() {
@@ -256,6 +274,7 @@ impl Writes {
                 .add_refusing_controls(deadline, &transfer_ids, &mut results),
         )
         .await;
+        results.add_card_numbers(withheld);
         Filtered(results)
     }
 

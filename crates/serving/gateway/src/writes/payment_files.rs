@@ -78,7 +78,7 @@ impl Writes {
         if !permissions.is_all() {
             return Err(AuthError::Forbidden(NEEDS_ALL_ACCOUNTS));
         }
-        self.check_for_card_number("the mapping", text)?;
+        self.check_for_card_number("mapping", text)?;
         let document = self.document(Collection::PaymentMapping, MAPPING_KEY, text.as_bytes());
         let before = self.mapping_for_import()?.map(|it| it.text).unwrap_or_default();
         let difference = (before != text).then(|| controls_state::Difference {

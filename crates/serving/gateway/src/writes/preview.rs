@@ -49,6 +49,7 @@ impl Writes {
         {
             return Err(AuthError::NotAllowed(booked_by.name));
         }
+        chain.require_no_card_number()?;
         let holds = self.look_up_holds(deadline, &transfers).await?;
         let effects = transfers
             .iter()

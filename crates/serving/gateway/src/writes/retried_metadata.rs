@@ -124,7 +124,7 @@ fn in_form(texts: &[PlainText], form: JsonForm) -> Vec<Vec<u8>> {
     rewritten.map(PlainText::into_bytes).collect()
 }
 
-fn is_same_text(one: &PlainText, other: &PlainText) -> bool {
+pub(crate) fn is_same_text(one: &PlainText, other: &PlainText) -> bool {
     one.reference == other.reference
         && one.metadata.as_deref().map(normalized) == other.metadata.as_deref().map(normalized)
 }

@@ -5,6 +5,7 @@ use compliance_jobs::BookedText;
 use ledger::{CreateTransferResult, Events, Transfer, TransferFlags, TransferId};
 use node::Reply;
 use payment_view::StatedPayment;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Transfers that are ready to be written.
@@ -17,6 +18,8 @@ pub struct Payments {
     /// The transfers were built on the premise that these ids are unused. If anything is outdated, the write therefore fails
     /// with [`node::SubmitError::PreconditionFailed`], so that its caller can build it again.
     pub(crate) unused_ids: Vec<TransferId>,
+    /// By index, the field of each transfer whose text must not be journaled, because it holds a card number.
+    pub(crate) card_numbers: BTreeMap<usize, String>,
 }
 
 /// The metadata of one transfer of a request.
@@ -52,6 +55,25 @@ impl Payments {
             index: it.index + offset,
             ..it
         }));
+        let card_numbers = other.card_numbers.into_iter();
+        self.card_numbers
+            .extend(card_numbers.map(|(index, field)| (index + offset, field)));
+    }
+
+    /// Keeps the transfers at some indexes, with their text.
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(usize) -> bool) {
+        let kept = Vec::from_iter((0..self.events.len()).filter(|index| is_kept(*index)));
+        let moved = |index: usize| kept.binary_search(&index).ok();
+        self.stored.events = kept.iter().map(|index| self.events[*index]).collect();
+        self.stored
+            .metadata
+            .retain_mut(|it| moved(it.index as usize).map(|to| it.index = to as u32).is_some());
+        self.texts
+            .retain_mut(|it| moved(it.index).map(|to| it.index = to).is_some());
+        let card_numbers = std::mem::take(&mut self.card_numbers).into_iter();
+        self.card_numbers = card_numbers
+            .filter_map(|(index, field)| Some((moved(index)?, field)))
+            .collect();
     }
 
     /// Gives each transfer without an id the one at its position.

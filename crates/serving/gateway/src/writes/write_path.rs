@@ -6,7 +6,7 @@ use crate::authorizer::Permissions;
 use crate::name_screening::{holder, needs_approval, payment_subjects};
 use crate::probed::has_only_probe_ids;
 use crate::writes::effects::Decision;
-use crate::writes::operations::{Progress, WriteOptions};
+use crate::writes::operations::{Progress, ResultRestriction, WriteOptions};
 use crate::writes::retried_metadata::RequestMetadata;
 use crate::writes::reviews::without_reason;
 use crate::{Action, AuthError, PendingWrite, Request, Write, Writes};
@@ -28,6 +28,8 @@ struct Admission<'a> {
     options: WriteOptions,
     /// What the stages have relied on. The sequencer checks it when it applies the write.
     preconditions: Preconditions,
+    /// Describes the request as it was sent, if some of its transfers were withheld.
+    restriction: Option<Box<ResultRestriction>>,
 }
 
 impl Writes {
@@ -62,6 +64,12 @@ impl Writes {
             }
             if let Some(denial) = denial {
                 return Err(denial);
+            }
+            if admission.write.has_card_numbers() {
+                Box::pin(admission.withhold_card_numbers()).await?;
+                if admission.write.transfers().is_empty() {
+                    return Ok(admission.without_transfers());
+                }
             }
             admission.validate().await?;
             admission.screen().await?;
@@ -142,6 +150,7 @@ impl<'a> Admission<'a> {
             write,
             options,
             preconditions: Preconditions::default(),
+            restriction: None,
         }
     }
 
@@ -187,6 +196,29 @@ impl<'a> Admission<'a> {
             );
         }
         Ok(())
+    }
+
+    /// Takes the chains with a card number out of the request.
+    async fn withhold_card_numbers(&mut self) -> Result<(), AuthError> {
+        let Self { writes, request, .. } = *self;
+        self.restriction = writes.result_restriction(request, &self.write);
+        if let (Write::Transfers(payments), Some(restriction)) = (&mut self.write, &mut self.restriction) {
+            request.note_unbooked();
+            restriction.withheld = writes
+                .withhold_card_numbers(request.deadline, payments, self.options.is_refund)
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn without_transfers(self) -> PendingWrite {
+        PendingWrite {
+            progress: Progress::Done(node::Reply::Transfers(Vec::new())),
+            deadline: self.request.deadline,
+            metadata: None,
+            restriction: self.restriction,
+            monitored_texts: Vec::new(),
+        }
     }
 
     /// Refuses what the ledger could not store or show, and activates the rules that the write needs.
@@ -315,7 +347,7 @@ impl<'a> Admission<'a> {
             progress,
             deadline: request.deadline,
             metadata,
-            restriction,
+            restriction: self.restriction.take().or(restriction),
             monitored_texts,
         }))
     }

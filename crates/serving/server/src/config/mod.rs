@@ -91,8 +91,11 @@ pub struct AccessConfig {
     pub administrator: Option<String>,
     /// The URLs of the identity providers from which TLS 1.2 is accepted. Default: none.
     pub tls12_issuers: Vec<String>,
-    /// Turns the audit trail on, unless somebody has ever turned it on or off. Default: false.
+    /// Starts the audit trail even before there is an administrator. Default: false.
     pub enable_audit: bool,
+    /// Where a standalone node that has no administrator keeps the key of the one that it creates.
+    #[serde(skip)]
+    pub administrator_key_file: Option<PathBuf>,
 }
 
 impl AccessConfig {
@@ -486,7 +489,6 @@ impl Config {
             true => ApiCallers::Clients,
         };
         api::ApiConfig {
-            requires_owner: self.cluster.is_none(),
             enables_audit: self.access.enable_audit && self.shard_number() == 0,
             bounds: Arc::new(LiveBounds::new(&RequestBounds {
                 default_timeout_ms: self.server.default_timeout_ms,

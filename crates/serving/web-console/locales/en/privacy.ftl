@@ -85,11 +85,11 @@ privacy-enable = Enable privacy
 privacy-enable-question = Enable privacy?
 privacy-enable-consequence = All new customer text will be encrypted with keys from the key store. If the key store is lost, so is that text. Privacy cannot be turned off again.
 card-numbers = Card numbers
-card-numbers-hint = A request whose text holds a card number is either accepted and counted, or refused.
+card-numbers-hint = Text with a card number is refused. Exempt a field only if its values merely look like card numbers, because it is stored forever. Separate fields with commas, as in “reference, metadata.order”.
 card-numbers-counted = Counted
 card-numbers-refused = Refused
-card-numbers-count = Only count them
-card-numbers-refuse = Refuse them
+card-numbers-exempt = Exempt fields
+card-numbers-change = Change the exemptions
 
 ## Legal holds
 

@@ -8,6 +8,7 @@ use crate::params::{Params, url};
 use crate::problem::Problem;
 use crate::ui::{self, Field};
 use crate::visitor::Visitor;
+use api_types::compliance::customers::{Customer, FrozenCustomerList};
 use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
 use api_types::compliance::limits::{LimitFigures, LimitInForce, LimitList, LimitOwner, SetLimit};
 use api_types::values::{Decimal, MinorUnits, Uint64};
@@ -123,6 +124,16 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
         ),
         false => None,
     };
+    let customers: Option<FrozenCustomerList> = match v.can("listFrozenCustomers") {
+        true => Some(
+            v.get_as(&url(
+                "/v1/freezes/customers",
+                &[("offset", form.get("customers"))],
+            ))
+            .await?,
+        ),
+        false => None,
+    };
     let mut accounts: Vec<_> = limits.limits.iter().filter_map(|it| it.account_id).collect();
     accounts.extend(
         freezes
@@ -140,6 +151,9 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
         (ui::card(&t!(v, "limits-in-force"), html! { (limits_table(v, &limits.limits, &directory)) (pages(limits.next_offset, "limits")) }))
         @if let Some(freezes) = &freezes {
             (ui::card(&t!(v, "freezes"), html! { (freezes_table(v, &freezes.freezes, &directory)) (pages(freezes.next_offset, "freezes")) }))
+        }
+        @if let Some(list) = customers.as_ref().filter(|it| !it.customers.is_empty()) {
+            (ui::card(&t!(v, "frozen-customers"), html! { (customers_table(v, &list.customers)) (pages(list.next_offset, "customers")) }))
         }
         div.columns {
             @if v.can("setLimit") { (ui::card(&t!(v, "limit-set"), limit_form(v, form, &directory))) }
@@ -234,6 +248,26 @@ pub(super) fn freezes_table(v: &Visitor, freezes: &[AccountFreeze], directory: &
         }
     };
     ui::table(&t!(v, "freezes"), head, rows)
+}
+
+fn customers_table(v: &Visitor, customers: &[Customer]) -> Markup {
+    let head = html! { th { (t!(v, "frozen-customer")) } th { (t!(v, "freeze-since")) } th { (t!(v, "freeze-reason")) } };
+    let rows = html! {
+        @for customer in customers {
+            tr {
+                td { span.id { (customer.owner) } }
+                td { @if let Some(since) = customer.since { (v.time(since)) } }
+                td {
+                    @for order in &customer.orders {
+                        div { bdi { (order.reason) } }
+                        div.muted { (t!(v, "freeze-order")) " " (order.order) }
+                    }
+                    @for case in &customer.cases { div { (cases::link(v, *case)) } }
+                }
+            }
+        }
+    };
+    ui::table(&t!(v, "frozen-customers"), head, rows)
 }
 
 fn limit_form(v: &Visitor, form: &Params, directory: &Directory) -> Markup {

@@ -90,7 +90,7 @@ fn rules_card(v: &Visitor, directory: &Directory, rules: &ApprovalRulesInForce) 
             tr {
                 td { (directory.currency(v, rule.ledger)) }
                 @for limit in [rule.amount_max, rule.daily_total_max] {
-                    td.number { @if let Some(amount) = limit { (directory.money(v, rule.ledger, amount)) } @else { "—" } }
+                    td.number { @if let Some(amount) = limit { (directory.money(v, rule.ledger, amount)) } @else if rule.unlimited { (t!(v, "approvals-unlimited")) } @else { "—" } }
                 }
                 td { bdi { (rule.exempt.join(", ")) } }
             }
@@ -98,13 +98,16 @@ fn rules_card(v: &Visitor, directory: &Directory, rules: &ApprovalRulesInForce) 
     };
     let approvers: Vec<&str> = rules.approvers.iter().map(String::as_str).collect();
     let is_enabled = rules.enabled;
-    let unprotected: Vec<String> = without_threshold(rules, directory)
+    let (unconfirmed, closed): (Vec<_>, Vec<_>) = without_threshold(rules, directory)
         .into_iter()
-        .map(ledger_name)
-        .collect();
+        .partition(|it| rules.unconfirmed_ledgers.contains(&it.ledger));
+    let names = |ledgers: Vec<_>| Vec::from_iter(ledgers.into_iter().map(ledger_name)).join(", ");
     let body = html! {
-        @if is_enabled && !unprotected.is_empty() {
-            (ui::notice(Tone::Warn, t!(v, "approvals-no-threshold", currencies = unprotected.join(", "))))
+        @if !unconfirmed.is_empty() {
+            (ui::notice(Tone::Warn, t!(v, "approvals-no-threshold", currencies = names(unconfirmed))))
+        }
+        @if is_enabled && !closed.is_empty() {
+            (ui::notice(Tone::Warn, t!(v, "approvals-no-rule", currencies = names(closed))))
         }
         p { (t!(v, if is_enabled { "approvals-on-hint" } else { "approvals-off-hint" })) }
         @if !rows.0.is_empty() { (ui::table(&title, head, rows)) }

@@ -17,7 +17,7 @@ use maud::html;
 pub(super) const PATH: &str = "/console/setup/approval";
 pub(super) const API: &str = "/v1/approval-rules";
 
-/// The ledgers in which one person can move any amount.
+/// The ledgers without a rule.
 pub(crate) fn without_threshold<'a>(
     rules: &ApprovalRulesInForce,
     directory: &'a Directory,
@@ -76,6 +76,7 @@ fn unchanged(rule: &StoredAmountRule) -> NewAmountRule {
         amount_max: rule.amount_max.map(|it| MinorUnits(it.0)),
         daily_total_max: rule.daily_total_max.map(|it| MinorUnits(it.0)),
         exempt: Some(rule.exempt.iter().map(|name| name.as_str().into()).collect()),
+        unlimited: rule.unlimited.then_some(true),
     }
 }
 
@@ -88,6 +89,7 @@ fn parse_rule(v: &Visitor, form: &Params, ledger: &Ledger) -> Result<NewAmountRu
         amount_max: Some(parse(above)?),
         daily_total_max: daily.map(parse).transpose()?,
         exempt: None,
+        unlimited: None,
     })
 }
 

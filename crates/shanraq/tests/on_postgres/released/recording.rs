@@ -172,7 +172,12 @@ url = 'file://{}'
             }
             json => json.to_string(),
         };
-        let recorded = &request["answer"];
+        let mut recorded = request["answer"].clone();
+        // An upgrade turns them on.
+        if let Some(durable_reads) = recorded.get_mut("durable_reads") {
+            *durable_reads = true.into();
+        }
+        let recorded = &recorded;
         // A node that has just started may still load its lists.
         let (status, response) = wait_for(path, || {
             let (status, mut response) = user.try_request(method, path, &headers, &body).unwrap();

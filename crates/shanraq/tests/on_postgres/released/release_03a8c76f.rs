@@ -72,6 +72,40 @@ fn a_parquet_dataset_verifies_and_continues_without_a_changed_file() {
     ledger.run(VERIFY);
 }
 
+#[test]
+#[ignore = "slow: runs the binary"]
+fn an_upgrade_stops_no_payment_and_closes_every_later_ledger() {
+    let ledger = Recording::of(RELEASE);
+    let node = ledger.serve("data", "");
+    let admin = ledger.user(&node, "admin");
+    assert_eq!(admin.get("/status")["rules_version"], ledger::RULES_VERSION);
+    assert_eq!(
+        admin.get("/v1/approval-rules")["unconfirmed_ledgers"],
+        json!([7, 398, 756, 978])
+    );
+    assert_eq!(admin.get("/v1/audit")["durable_reads"], true);
+    let report = admin.get("/v1/compliance/report");
+    let control = items(&report["controls"])
+        .iter()
+        .find(|it| it["id"] == "two_person_approval");
+    assert_eq!(control.unwrap()["status"], "fail");
+    for (number, expected) in [(978, 201), (392, 403)] {
+        let [debit, credit, id] = [1, 2, 3].map(|it| 9_000_000 + number * 10 + it);
+        let accounts = [debit, credit].map(|id| json!({ "id": id, "ledger": number, "code": 1 }));
+        admin.call("POST", "/v1/accounts", &json!({ "accounts": accounts }));
+        let transfer = json!({ "debit_account_id": debit, "credit_account_id": credit, "amount": 1, "ledger": number, "code": 1 });
+        let (status, response) =
+            admin.request_when_available("PUT", &format!("/v1/transfers/{id}"), &transfer);
+        assert_eq!(status, expected, "{response}");
+    }
+    assert!(
+        admin
+            .run_ok("node check-upgrade")
+            .stdout
+            .contains("upgraded already")
+    );
+}
+
 /// The contents of both tables' files, by path.
 fn parquet_files(dataset: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let entries = |folder: PathBuf| std::fs::read_dir(folder).unwrap().map(|it| it.unwrap().path());

@@ -2,10 +2,8 @@
 
 use super::recording::Recording;
 use super::{Release, items};
-use crate::support::offline::{system_request, with_shard};
 use harness::node::Node;
 use harness::wait::{wait_for, wait_until};
-use serde_json::Value;
 
 const RELEASE: Release = Release("f6b528b");
 
@@ -38,53 +36,20 @@ fn an_added_shard_follows_the_rules_of_shard_0() {
         let (_, status) = admin.try_request("GET", "/status", "shanraq-shard: 1\r\n", "")?;
         status["rules_version"].as_u64()
     };
-    assert_eq!(wait_for("shard 1 answers", version), 8);
-    let reports =
-        ["balance-sheet", "accounts"].map(|kind| format!("/v1/financial-reports/{kind}?ledger=978"));
-    for path in &reports {
-        let (_, problem) = admin.request("", "GET", path, &Value::Null);
-        assert_eq!(problem["code"], "API-0017", "{path}");
+    wait_for("shard 1 has the new rules", || {
+        version().filter(|it| *it == u64::from(ledger::RULES_VERSION))
+    });
+    for kind in ["balance-sheet", "accounts"] {
+        assert_eq!(
+            admin.get(&format!("/v1/financial-reports/{kind}?ledger=978"))["ledger"],
+            978
+        );
     }
-    admin.post("/cluster/activate", "");
-    wait_for("shard 1 has the new rules", || version().filter(|it| *it > 8));
-    for path in &reports {
-        assert_eq!(admin.get(path)["ledger"], 978);
-    }
-    wait_until("shard 1 warns of its activation", || {
-        std::fs::read_to_string(&log)
-            .unwrap()
-            .contains("prevents a rollback")
+    wait_until("shard 0 adopts the new defaults", || {
+        admin.get("/v1/audit")["durable_reads"] == true
     });
-}
-
-#[test]
-#[ignore = "slow: runs the binary"]
-fn a_standalone_node_activates_the_rules_that_lift_a_cap() {
-    const HALF_OF_THE_CAP: u32 = 5_000;
-    let ledger = Recording::of(RELEASE);
-    with_shard(&ledger.path("data"), 0, |node| {
-        let open_case = |number: u32| {
-            let action = controls_state::Action::OpenCase {
-                kind: controls_state::CaseKind::BulkRead,
-                subject: number.to_string(),
-                user: None,
-                detail: String::new(),
-                observed_at: 0,
-            };
-            node.submit(system_request(action)).unwrap()
-        };
-        let replies: Vec<_> = (0..HALF_OF_THE_CAP).map(open_case).collect();
-        for reply in replies {
-            reply.blocking_recv().unwrap().unwrap();
-        }
-        assert_eq!(node.rules_version(), 8);
-    });
-    let node = ledger.serve("data", "");
-    let admin = ledger.user(&node, "admin");
-    wait_for("the new rules are active", || {
-        let (_, status) = admin.try_request("GET", "/status", "", "")?;
-        status["rules_version"].as_u64().filter(|it| *it > 8)
-    });
+    let warnings = std::fs::read_to_string(&log).unwrap();
+    assert_eq!(warnings.matches("activated a newer rules version").count(), 2);
 }
 
 #[test]

@@ -193,7 +193,7 @@ impl Fixture {
 /// Sends a request from a source address. Returns the status, or `None` if the connection is rejected.
 pub async fn request_status(source: Ipv4Addr, to: SocketAddr) -> Option<u16> {
     let mut stream = connect(source, to).await.ok()?;
-    let request = b"GET /v1/ledgers HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n";
+    let request = b"GET /v1/ledgers HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
     stream.write_all(request).await.ok()?;
     let response = read_all(&mut stream).await;
     response.split(' ').nth(1)?.parse().ok()

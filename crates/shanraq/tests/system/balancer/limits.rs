@@ -91,7 +91,7 @@ async fn slow_clients_time_out() {
         .unwrap();
     let mut silent = connect(FLOODER, fixture.api).await.unwrap();
     let mut partial_body = connect(FLOODER, fixture.api).await.unwrap();
-    let partial_request = b"POST /v1/accounts HTTP/1.1\r\nhost: node\r\ncontent-type: application/json\r\nrequest-timeout: 1\r\ncontent-length: 1000\r\n\r\n{";
+    let partial_request = b"POST /v1/accounts HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\nrequest-timeout: 1\r\ncontent-length: 1000\r\n\r\n{";
     partial_body.write_all(partial_request).await.unwrap();
     let (head, silent, body) = tokio::join!(
         read_all(&mut partial_head),

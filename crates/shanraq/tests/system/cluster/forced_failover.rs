@@ -22,8 +22,6 @@ fn prepare(directory: &Path) {
         host.roles
             .retain(|role| !matches!(role, Role::Monitor | Role::Pooler));
     }
-    // With secrets that exist already, the ledger starts without an administrator.
-    topology::Secrets::open(&directory.join("secrets")).unwrap();
     run_checked(
         Command::new("install")
             .args(["-d", "-m700", "-o", "postgres", "archive", "key-store"])
@@ -67,11 +65,7 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
                 .join("secrets/pki/issued/client/operator/authorities.pem"),
         )
     });
-    let key = east
-        .run_ok(&format!(
-            "access init --print --key-file {directory}/secrets/ledger-keys"
-        ))
-        .stdout;
+    let key = cluster.administrator_key();
     let [east, west] = [east, west].map(|it| it.with_key(&key));
     let post = |path: &str, body: Value| east.call("POST", path, &body);
     post("/v1/privacy/enable", json!({}));

@@ -78,7 +78,8 @@ fn prepare(directory: &Path, layout: Layout, ports: &[u16], files: &Path) -> Vec
         toml::to_string_pretty(&topology).unwrap() + &table,
     )
     .unwrap();
-    // With secrets that exist already, the ledger starts without an administrator.
+    harness::cluster::use_test_key(directory).unwrap();
+    // A cluster whose secrets exist starts without TLS.
     topology::Secrets::open(&directory.join("secrets")).unwrap();
 
     let names: Vec<String> = addresses.iter().map(ToString::to_string).collect();
@@ -118,7 +119,7 @@ impl Bank {
         let topology = Topology::read(&cluster.path().join("cluster.toml")).unwrap();
         let sites = topology.sites().into_iter().take(books.len());
         let clients: Vec<_> = sites
-            .map(|site| Client::new(&topology::host_port(&site.hosts[0], site.ports.node)))
+            .map(|site| cluster.administrator(&topology::host_port(&site.hosts[0], site.ports.node)))
             .collect();
         let mut accounts = [(1, DATABASES[0]), (2, DATABASES[0])];
         if layout.shards > 1 {

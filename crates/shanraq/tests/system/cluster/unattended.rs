@@ -83,8 +83,18 @@ fn serve_hook(directory: &Path) {
 }
 
 /// Reads through the balancer's port for readers, while this client's number is below `active`.
-async fn read(address: &str, number: u64, active: &AtomicU64, stop: &AtomicBool) -> (u64, Vec<String>) {
-    let client = Client::connect(address).await.unwrap();
+async fn read(
+    address: &str,
+    key: &str,
+    number: u64,
+    active: &AtomicU64,
+    stop: &AtomicBool,
+) -> (u64, Vec<String>) {
+    let options = client::Options {
+        key: Some(connect::Secret::new(key.to_owned())),
+        ..client::Options::default()
+    };
+    let client = Client::connect_with(address, options).await.unwrap();
     let client = client.with_freshness(Freshness::Any);
     let (mut count, mut errors, mut ticks) = (0, Vec::new(), tokio::time::interval(READ_INTERVAL));
     while !stop.load(Relaxed) {
@@ -104,13 +114,14 @@ async fn read(address: &str, number: u64, active: &AtomicU64, stop: &AtomicBool)
 }
 
 /// Reads over HTTP/1.1 without any retry. It reconnects only when the server asks it to.
-fn read_without_retries(address: &str, stop: &AtomicBool) -> std::io::Result<()> {
+fn read_without_retries(address: &str, key: &str, stop: &AtomicBool) -> std::io::Result<()> {
     while !stop.load(Relaxed) {
         let mut connection = BufReader::new(TcpStream::connect(address)?);
         let mut head = String::new();
         while !head.contains("connection: close") && !stop.load(Relaxed) {
-            let request =
-                "HEAD /v1/accounts/1 HTTP/1.1\r\nhost: localhost\r\nshanraq-consistency: any\r\n\r\n";
+            let request = format!(
+                "HEAD /v1/accounts/1 HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {key}\r\nshanraq-consistency: any\r\n\r\n"
+            );
             connection.get_mut().write_all(request.as_bytes())?;
             head.clear();
             while connection.read_line(&mut head)? > 2 {}
@@ -137,13 +148,14 @@ impl Cluster {
         let stop = &AtomicBool::new(false);
         let load = self.start_load(1);
         let address = &self.balancers[0].replace(":7410", ":7412");
+        let key = &self.administrator_key();
         let read_as = |number| {
             move || {
                 let runtime = tokio::runtime::Builder::new_current_thread()
                     .enable_all()
                     .build()
                     .unwrap();
-                runtime.block_on(read(address, number, active, stop))
+                runtime.block_on(read(address, key, number, active, stop))
             }
         };
         std::thread::scope(|scope| {
@@ -164,7 +176,7 @@ impl Cluster {
                     active.store(clients, Relaxed);
                     // These connect while all readers run, and would notice one that stops without draining.
                     for _ in 0..if step == 3 { 6 } else { 0 } {
-                        scope.spawn(|| read_without_retries(address, stop).unwrap());
+                        scope.spawn(|| read_without_retries(address, key, stop).unwrap());
                     }
                     self.wait_for_readers(readers);
                 }

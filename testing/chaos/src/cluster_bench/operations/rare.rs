@@ -61,18 +61,25 @@ impl Timetable {
             let text = fs::read_to_string(&file).expect("the topology was written");
             fs::write(file, format!("public_url = '{origin}'\n{text}")).expect("the topology is written");
         });
-        lose_transfers(&mut cluster, &anonymous, archive.path())?;
+        let first = cluster.administrator(&anonymous.address);
+        lose_transfers(&mut cluster, &first, archive.path())?;
         let folder = cluster.path().display();
         let replay = format!("transfer replay {folder}/lost --json");
-        let report = self.time_command(&anonymous, &replay, &["beginReplay", "replayBatch", "endReplay"]);
+        let report = self.time_command(&first, &replay, &["beginReplay", "replayBatch", "endReplay"]);
         let expected = (LOST_TRANSFERS + 1).to_string();
         ensure!(
-            anonymous.get("/v1/accounts/2")["credits_posted"] == expected,
+            first.get("/v1/accounts/2")["credits_posted"] == expected,
             "the replay is incomplete: {report}"
         );
 
         let proof = format!("--print --key-file {folder}/secrets/ledger-keys");
-        self.time_command(&anonymous, &format!("access init {proof}"), &["openAccess"]);
+        // A cluster starts with an administrator.
+        let standalone = harness::environment::Environment::start(harness::environment::Layout::Node, &[]);
+        let init = format!(
+            "access init --print --key-file {}",
+            standalone.key_file().display()
+        );
+        self.time_command(&standalone.admin, &init, &["openAccess"]);
         let key = self.time_command(&anonymous, &format!("access recover {proof}"), &["recoverAccess"]);
         let admin = anonymous.with_key(&key);
         use_passkeys(&admin, &origin)?;

@@ -39,6 +39,21 @@ impl Node {
         answer.ok()?.ok()
     }
 
+    /// Whether every shard has activated a rules version. A shard that does not answer has not.
+    #[boxed]
+    pub async fn is_active_everywhere(&self, rules_version: u32) -> bool {
+        let (Some(shards), Some(placement)) = (self.all_shards(), self.placement()) else {
+            return self.rules_version() >= rules_version;
+        };
+        for shard in Vec::from_iter(placement.shards()) {
+            let answer = timeout(PROBE_TIMEOUT, shards.on(shard).rules_version()).await;
+            if !answer.is_ok_and(|it| it.is_ok_and(|active| active >= rules_version)) {
+                return false;
+            }
+        }
+        true
+    }
+
     pub(super) async fn probe_shard(self, peer: ShardId) -> Infallible {
         let outbox = &self.inner.shared.outbox;
         let mut has_pins = false;

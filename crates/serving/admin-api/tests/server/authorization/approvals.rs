@@ -164,11 +164,8 @@ async fn every_way_to_commit_money_counts_and_splitting_hits_the_daily_total() {
             "{id}"
         );
     }
-    assert_eq!(
-        bank.book(&service, &[transfer(9, 11, 12, 99_999, json!({}))])
-            .await,
-        "created"
-    );
+    let without_rule = transfer(9, 11, 12, 1, json!({}));
+    assert_eq!(bank.book(&service, &[without_rule]).await, "403");
 }
 
 #[tokio::test(flavor = "multi_thread")]

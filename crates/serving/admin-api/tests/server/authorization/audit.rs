@@ -345,11 +345,17 @@ async fn a_search_by_account_finds_batches_reads_and_events_and_a_revoked_key_ke
 
     let refused = records(&bank, "user=till&refused=true", 1).await;
     assert_eq!(json_str(&refused[0]["credential"]), id);
-    let found = records(&bank, "account=3", 4).await;
+    let found = records(&bank, "account=3", 5).await;
     let operations: Vec<_> = found.iter().map(|it| json_str(&it["operation"])).collect();
     assert_eq!(
         operations,
-        ["listEvents", "getTransfer", "createTransfers", "createTransfers"]
+        [
+            "listEvents",
+            "getTransfer",
+            "createTransfers",
+            "createTransfers",
+            "createAccounts"
+        ]
     );
 }
 

@@ -110,7 +110,11 @@ async fn a_new_ledger_fails_only_authentication_and_the_metric_agrees() {
         .iter()
         .map(|it| json_str(&it["id"]));
     for id in ids.filter(|id| *id != "books_integrity") {
-        let status = if id == "authentication" { "fail" } else { "off" };
+        let status = match id {
+            "authentication" => "fail",
+            "card_numbers" => "pass",
+            _ => "off",
+        };
         assert_status(&report, id, status);
         let series = format!("shanraq_control_status{{control=\"{id}\",");
         let set = metrics.text().lines().filter(|line| line.ends_with(" 1"));
@@ -208,23 +212,22 @@ async fn a_key_file_that_cannot_be_reloaded_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_accepted_card_number_fails_even_after_refusal_is_turned_on() {
+async fn card_numbers_cannot_be_merely_counted_and_the_report_counts_exemptions() {
+    const PATH: &str = "/v1/privacy/card-numbers";
     let bank = Bank::with_accounts().await;
-    let payment = [transfer(
-        1,
-        1,
-        2,
-        5,
-        json!({ "metadata": { "note": "4111 1111 1111 1111" } }),
-    )];
-    for (refuse, status) in [(true, "pass"), (false, "fail"), (true, "fail")] {
-        bank.set("/v1/privacy/card-numbers", json!({ "refuse": refuse }))
-            .await;
-        bank.book(&bank.root_key, &payment).await;
-        assert_status(&bank.report().await, "card_numbers", status);
-    }
-    bank.close_failure("card_number_stored").await;
-    assert_status(&bank.report().await, "card_numbers", "pass");
+    let refusal = bank.put(&bank.root_key, PATH, json!({ "refuse": false })).await;
+    assert_eq!(refusal.problem(400)["pointer"], "/refuse");
+    bank.set(PATH, json!({ "refuse": true })).await;
+    bank.set(PATH, json!({ "exempt_fields": ["reference"] })).await;
+    let payment = transfer(1, 1, 2, 5, json!({ "reference": "4111111111111111" }));
+    assert_eq!(bank.book(&bank.root_key, &[payment]).await, "created");
+    let report = bank.report().await;
+    assert_status(&report, "card_numbers", "pass");
+    assert!(
+        report
+            .to_string()
+            .contains("Exempt fields: 1. Since it started, the writer has accepted 1")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -237,7 +240,7 @@ async fn a_failure_from_before_a_crash_gets_its_case_without_a_report() {
     });
     let bank = Bank::on(server.await).await;
     bank.close_failure("audit_records_lost").await;
-    assert_status(&bank.report().await, "audit_trail", "off");
+    bank.wait_for_status("audit_trail", "pass").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

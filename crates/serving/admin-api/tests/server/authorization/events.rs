@@ -129,9 +129,13 @@ async fn a_cursor_of_another_ledger_and_invalid_parameters_are_refused() {
     let page = other.get(&other.root_key, "/v1/events").await.ok();
     for _ in 0..2 {
         for cursor in [&page["cursor"], &page["events"][0]["cursor"]] {
-            let refused = bank
-                .get(&bank.root_key, &format!("/v1/events?cursor={}", json_str(cursor)))
-                .await;
+            let path = format!("/v1/events?cursor={}", json_str(cursor));
+            let mut refused = bank.get(&bank.root_key, &path).await;
+            // The audit trail may be writing the block at the cursor's height.
+            while refused.status == 200 {
+                assert_eq!(refused.ok()["events"], json!([]));
+                refused = bank.get(&bank.root_key, &path).await;
+            }
             assert_eq!(refused.problem(400)["parameter"], "cursor");
         }
         // The first round was beyond this journal's end, and the second is within it.

@@ -314,6 +314,9 @@ impl Transcript<'_> {
                     "metrics",
                     "getActivity",
                     "getControlsReport",
+                    "getAudit",
+                    "searchAudit",
+                    "getCheckpoint",
                 ]
                 .contains(&name);
                 self.record(

@@ -501,7 +501,7 @@ async fn the_text_of_a_transaction_and_the_reference_in_a_break_are_erased_with_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn card_numbers_are_counted_and_then_refused_on_every_route_without_an_echo() {
+async fn card_numbers_are_refused_on_every_route_without_an_echo() {
     let bank = bank_with_mapping().await;
     let key = &bank.root_key;
     let accounts = [1, 2].map(|id| json!({ "id": id, "ledger": 978, "code": 1 }));
@@ -510,21 +510,8 @@ async fn card_numbers_are_counted_and_then_refused_on_every_route_without_an_ech
         .ok();
     let with_card = json!({ "metadata": { "note": format!("card {CARD}") } });
     assert_eq!(
-        bank.book(key, &[transfer(1, 1, 2, 5, with_card.clone())]).await,
+        bank.book(key, &[transfer(1, 1, 2, 5, json!({}))]).await,
         "created"
-    );
-    assert!(
-        bank.get(key, "/metrics")
-            .await
-            .text()
-            .contains("shanraq_card_numbers_total{outcome=\"accepted\"} 1\n")
-    );
-    bank.put(key, "/v1/privacy/card-numbers", json!({ "refuse": true }))
-        .await
-        .ok();
-
-    let file = format!(
-        "payment_id,debtor_account,creditor_account,amount,remittance,currency\nA,CFUND,C1,1.00,x,EUR\nB,CFUND,C1,17,{CARD},EUR\n"
     );
     let account =
         json!({ "id": 3, "ledger": 978, "code": 1, "metadata": { "pan": 4_111_111_111_111_111_u64 } });
@@ -556,7 +543,6 @@ async fn card_numbers_are_counted_and_then_refused_on_every_route_without_an_ech
             json!({ "name": format!("card_{CARD}"), "reason": "x", "everything": true }),
         )
         .await,
-        send_file(&bank.server, key, FILES, file.as_bytes()).await,
     ];
     for refusal in refusals {
         assert_eq!(refusal.problem(400)["code"], "API-0070");
@@ -583,4 +569,78 @@ async fn card_numbers_are_counted_and_then_refused_on_every_route_without_an_ech
             .len(),
         2
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_card_number_refuses_only_its_chain_and_never_a_used_id() {
+    let bank = bank_with_mapping().await;
+    let key = &bank.root_key;
+    let accounts = [1, 2].map(|id| json!({ "id": id, "ledger": 978, "code": 1 }));
+    bank.as_root("/v1/accounts", json!({ "accounts": accounts }))
+        .await
+        .ok();
+    let exempt = async |fields: Value| {
+        bank.put(
+            key,
+            "/v1/privacy/card-numbers",
+            json!({ "exempt_fields": fields }),
+        )
+        .await
+    };
+    let pay = |id, more: Value| transfer(id, 1, 2, 5, more);
+    let with_order = json!({ "metadata": { "order": { "number": CARD } } });
+
+    exempt(json!(["note"])).await.problem(400);
+    exempt(json!(["metadata.order"])).await.ok();
+    assert_eq!(
+        bank.book(key, &[pay(1, with_order.clone()), pay(2, json!({}))])
+            .await,
+        "created created"
+    );
+    exempt(json!([])).await.ok();
+    let batch = [
+        pay(1, with_order.clone()),
+        pay(2, with_order.clone()),
+        pay(3, json!({ "flags": ["linked"] })),
+        pay(4, with_order.clone()),
+        pay(5, json!({ "metadata": { "note": "kept" } })),
+        pay(6, json!({ "reference": CARD })),
+    ];
+    let response = bank.as_root("/v1/transfers", json!({ "transfers": batch })).await;
+    assert!(!response.text().contains(CARD));
+    let results = response.ok()["results"].as_array().unwrap().clone();
+    let summary = results
+        .iter()
+        .map(|it| it.get("refused_field").unwrap_or(&it["result"]).as_str().unwrap());
+    assert_eq!(
+        Vec::from_iter(summary).join(" "),
+        "exists exists_with_different_metadata linked_event_failed metadata.order.number created reference"
+    );
+    assert_eq!(results[3]["refused_by"], "card_number");
+    assert_eq!(
+        bank.get(key, "/v1/transfers/5").await.ok()["metadata"]["note"],
+        "kept"
+    );
+    assert_eq!(
+        bank.book(key, &[pay(3, json!({})), pay(4, json!({}))]).await,
+        "created created"
+    );
+    let reversal = bank
+        .as_root(
+            "/v1/transfers/1/reversal",
+            json!({ "id": "7", "metadata": with_order["metadata"] }),
+        )
+        .await;
+    assert_eq!(reversal.status, 201);
+
+    let file = format!(
+        "payment_id,debtor_account,creditor_account,amount,remittance,currency\nA,CFUND,C1,1.00,x,EUR\nB,CFUND,C1,17,{CARD},EUR\n"
+    );
+    let outcome = send_file(&bank.server, key, FILES, file.as_bytes()).await;
+    assert!(
+        outcome.text().contains("metadata.remittance holds a card number"),
+        "{}",
+        outcome.text()
+    );
+    assert_eq!(outcome.ok()["counts"]["paid"], 1);
 }

@@ -218,6 +218,9 @@ async fn an_auditor_finds_a_read_and_downloads_a_proof() {
     let console = Console::with_bank().await;
     let (auditor, teller) = (console.key_of("auditor").await, console.key_of("teller").await);
     let transfer = format!("/console/transfers/{RENT}");
+    console
+        .rest("PUT", "/v1/audit", json!({ "enabled": false }))
+        .await;
     for path in ["/console/audit", &transfer] {
         assert_shows(&console.get(&auditor, path).await, "shanraq audit enable");
     }

@@ -172,14 +172,20 @@ async fn an_officer_changes_the_settings_that_a_teller_cannot_see() {
     let console = Console::with_bank().await;
     let key = &console.key_of("compliance_officer").await;
     fill_pages(&console, key).await;
-    let refuse = [("action", "card_numbers"), ("refuse", "true")];
-    change_setting(&console, key, &refuse).await;
+    let exempt = [
+        ("action", "card_numbers"),
+        ("exempt", "reference, metadata.order"),
+    ];
+    change_setting(&console, key, &exempt).await;
     let status = console.rest("GET", "/v1/privacy", Value::Null).await;
     assert_eq!(
         status["retention"],
         json!({ "closed_cases_days": 1825, "grace_days": 7 })
     );
-    assert_eq!(status["refuses_card_numbers"], true);
+    assert_eq!(
+        status["card_number_exemptions"],
+        json!(["metadata.order", "reference"])
+    );
 
     let teller = console.key_of("teller").await;
     for path in [SETTINGS, PERSON, "/console/data-requests"] {

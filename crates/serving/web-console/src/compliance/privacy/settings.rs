@@ -37,7 +37,12 @@ pub(in crate::compliance) async fn change(v: Visitor, form: Params) -> PageResul
         return review_retention(&v, &form, &periods).await;
     }
     if form.get("action") == "card_numbers" && review::is_due(&form) {
-        let setting = review::switch(&v, t!(v, "change-card-numbers"), form.get("refuse") == "true");
+        let status: PrivacyStatus = v.get_as(STATUS_API).await?;
+        let setting = Setting {
+            name: t!(v, "card-numbers-exempt"),
+            old: status.card_number_exemptions.join(", "),
+            new: Vec::from_iter(exempt_fields(&form)).join(", "),
+        };
         return Ok(review::page(&v, PATH, &form, html! {}, &[setting]));
     }
     if let Some(page) = confirmation(&v, &form).and_then(|it| it.ask(&v, &form)) {
@@ -103,7 +108,8 @@ async fn apply(v: &Visitor, form: &Params) -> Result<Value, Problem> {
         }
         "card_numbers" => {
             let body = SetCardNumberRule {
-                refuse: form.get("refuse") == "true",
+                refuse: None,
+                exempt_fields: Some(exempt_fields(form).map(Into::into).collect()),
             };
             v.put(&format!("{STATUS_API}/card-numbers"), &body).await
         }
@@ -154,7 +160,7 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
         @if v.can("placeLegalHold") { (ui::card(&t!(v, "legal-hold-place"), hold_form(v, form))) }
         div.columns {
             (ui::card(&t!(v, "retention"), retention(v, &status, form)))
-            div.stack { (keys_card(v, &status)) (card_numbers_card(v, status.refuses_card_numbers)) }
+            div.stack { (keys_card(v, &status)) (card_numbers_card(v, &status)) }
         }
     };
     Ok(v.page(&t!(v, "privacy"), content))
@@ -191,26 +197,35 @@ fn keys_card(v: &Visitor, status: &PrivacyStatus) -> Markup {
     ui::card_with(&t!(v, "privacy-state"), badge, body)
 }
 
-fn card_numbers_card(v: &Visitor, refuses: bool) -> Markup {
-    let (tone, state, switch) = match refuses {
-        true => (
-            Tone::Good,
-            t!(v, "card-numbers-refused"),
-            t!(v, "card-numbers-count"),
-        ),
-        false => (
-            Tone::Neutral,
-            t!(v, "card-numbers-counted"),
-            t!(v, "card-numbers-refuse"),
-        ),
+fn exempt_fields(form: &Params) -> impl Iterator<Item = &str> {
+    form.get("exempt")
+        .split(',')
+        .map(str::trim)
+        .filter(|it| !it.is_empty())
+}
+
+fn card_numbers_card(v: &Visitor, status: &PrivacyStatus) -> Markup {
+    let badge = match status.refuses_card_numbers {
+        true => ui::badge(Tone::Good, &t!(v, "card-numbers-refused")),
+        false => ui::badge(Tone::Neutral, &t!(v, "card-numbers-counted")),
     };
+    let (label, exempt) = (
+        t!(v, "card-numbers-exempt"),
+        status.card_number_exemptions.join(", "),
+    );
     let body = html! {
         p.muted { (t!(v, "card-numbers-hint")) }
         @if v.can("setCardNumberRule") {
-            (button(v, PATH, &switch, &[("action", "card_numbers"), ("refuse", &(!refuses).to_string()), review::FIELD]))
+            (ui::form(v, PATH, html! {
+                (Field::new("exempt", label, &exempt))
+                input type="hidden" name=(review::FIELD.0) value=(review::FIELD.1);
+                p.actions { button name="action" value="card_numbers" { (t!(v, "card-numbers-change")) } }
+            }))
+        } @else {
+            (ui::facts(&[(label, html! { (exempt) })]))
         }
     };
-    ui::card_with(&t!(v, "card-numbers"), ui::badge(tone, &state), body)
+    ui::card_with(&t!(v, "card-numbers"), badge, body)
 }
 
 fn holds(v: &Visitor, holds: &[StoredLegalHold]) -> Markup {

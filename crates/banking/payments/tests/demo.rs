@@ -109,6 +109,7 @@ fn only_accepted_opening_balances_name_their_accounts() {
         kz16 9980 0000 0000 0000,EUR,1.00,Aigerim\n\
         KZ169980000000000000,EUR,2.00,Repeated\n\
         KZ869980000000000001,EUR,1.00,\n\
+        KZ869980000000000001,USD,1.00,4111 1111 1111 1111\n\
         clearing:TOKYO,JPY,0,Tokyo\n";
     let reports = payments::import_opening_balances(
         file.as_bytes(),

@@ -208,6 +208,13 @@ fn initial_label(account: AccountId, reference: &str, name: &str) -> Result<Opti
         let text = format!("a name must be one line of at most {NAME_CHARS_MAX} characters");
         return Err((Reason::FileFormat, "name", text));
     }
+    if card_numbers::contains(name) {
+        return Err((
+            Reason::Narrative,
+            "name",
+            "the name holds a card number".to_owned(),
+        ));
+    }
     let alias = AccountRef::parse(reference).ok().map(|parsed| parsed.to_string());
     let is_alias =
         |alias: &String| !reference.starts_with("clearing:") && alias.chars().count() <= ALIAS_CHARS_MAX;

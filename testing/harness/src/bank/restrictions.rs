@@ -160,12 +160,8 @@ impl Bank {
 
     pub fn lower_approval_limit(&mut self) {
         self.model.approval_limit -= 1_000;
-        let rule = json!({ "ledger": 1, "amount_max": self.model.approval_limit.to_string() });
-        let proposal = self.propose(
-            "PUT",
-            "/v1/approval-rules",
-            &json!({ "enabled": true, "rules": [rule] }),
-        );
+        let rules = crate::environment::approval_rules(self.model.approval_limit);
+        let proposal = self.propose("PUT", "/v1/approval-rules", &rules);
         self.mark();
         self.environment.approve(&proposal);
     }

@@ -3,7 +3,7 @@
 
 use super::Environment;
 use crate::endpoint::Endpoint;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::path::Path;
 
 /// The largest transfer that [`Control::Policies`] allows a teller.
@@ -14,6 +14,14 @@ pub const APPROVAL_THRESHOLD: u64 = 100_000;
 pub const AMOUNT_LIMIT: u64 = 10_000_000;
 /// The name on the sanctions list of [`Control::Screening`].
 pub const LISTED_NAME: &str = "Orlo Vantrek";
+
+/// The approval rules with this limit for ledger 1. Francs, dollars and euros, which files and journal entries pay, have none.
+#[must_use]
+pub fn approval_rules(amount_max: u64) -> Value {
+    let unlimited = [756, 840, 978].map(|ledger| json!({ "ledger": ledger, "unlimited": true }));
+    let limited = json!({ "ledger": 1, "amount_max": amount_max.to_string() });
+    json!({ "enabled": true, "rules": Value::from_iter(unlimited.into_iter().chain([limited])) })
+}
 
 /// A feature that changes how the ledger treats a request or its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,17 +121,7 @@ impl Control {
                     environment.approvers.push(client);
                     environment.approver_logins.push(login);
                 }
-                // Files and journal entries pay euros and dollars.
-                let rules = json!([
-                    { "ledger": 1, "amount_max": APPROVAL_THRESHOLD.to_string() },
-                    { "ledger": 978, "unlimited": true },
-                    { "ledger": 840, "unlimited": true },
-                ]);
-                admin.call(
-                    "PUT",
-                    "/v1/approval-rules",
-                    &json!({ "enabled": true, "rules": rules }),
-                );
+                admin.call("PUT", "/v1/approval-rules", &approval_rules(APPROVAL_THRESHOLD));
             }
         }
     }

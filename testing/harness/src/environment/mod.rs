@@ -3,7 +3,9 @@
 
 mod controls;
 
-pub use controls::{AMOUNT_LIMIT, APPROVAL_THRESHOLD, Control, LISTED_NAME, TELLER_AMOUNT_MAX};
+pub use controls::{
+    AMOUNT_LIMIT, APPROVAL_THRESHOLD, Control, LISTED_NAME, TELLER_AMOUNT_MAX, approval_rules,
+};
 
 use crate::binary::CommandOutput;
 use crate::binary::{run_checked, shanraq};

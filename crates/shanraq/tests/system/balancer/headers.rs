@@ -18,7 +18,8 @@ const PER_RESPONSE_HEADERS: [&str; 5] = [
 /// Returns the status line and the headers that every response should have.
 async fn get(to: SocketAddr, path: &str, extra_headers: &str) -> (String, BTreeMap<String, String>) {
     let mut stream = connect(GOOD_CLIENT, to).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n{extra_headers}\r\n");
+    let request =
+        format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n{extra_headers}\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let response = read_all(&mut stream).await;
     let mut lines = response.split("\r\n").take_while(|line| !line.is_empty());

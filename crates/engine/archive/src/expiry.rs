@@ -26,12 +26,14 @@ pub struct ExpirySummary {
     pub bytes: u64,
     /// One message for each damaged object that prevented a removal.
     pub damage: Vec<String>,
+    /// Whether a legal hold kept every base backup.
+    pub is_under_legal_hold: bool,
 }
 
 impl Store {
     /// Removes base backups outside the retention policy, small objects that have had a merged copy for a
     /// day, and superseded completeness records. The files of a base backup are removed one run later,
-    /// because they may still be in use.
+    /// because they may still be in use. A legal hold on the whole ledger keeps every base backup.
     ///
     /// # Errors
     /// [`ArchiveError::Store`], also if the credentials do not allow deletion.
@@ -49,10 +51,13 @@ impl Store {
         retention: Retention,
         now: Timestamp,
     ) -> Result<ExpirySummary, ArchiveError> {
-        let mut summary = ExpirySummary::default();
+        let mut summary = ExpirySummary {
+            is_under_legal_hold: self.is_under_legal_hold(ledger)?,
+            ..ExpirySummary::default()
+        };
         let (backups, unreadable) = self.read_base_backups(ledger)?;
         // A damaged name may refer to any backup, and a damaged manifest to any file.
-        if unreadable.is_empty() {
+        if unreadable.is_empty() && !summary.is_under_legal_hold {
             self.expire_backups(ledger, &backups, retention, &mut summary)?;
             self.expire_files(ledger, &backups, now, &mut summary)?;
         }

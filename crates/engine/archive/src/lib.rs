@@ -21,6 +21,7 @@ mod directory;
 mod download;
 mod error;
 mod expiry;
+mod legal_hold;
 mod lineage;
 mod lost_tail;
 mod merged;

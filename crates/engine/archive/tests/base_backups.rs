@@ -130,6 +130,11 @@ fn unnamed_backups_expire_and_blocks_never_do() {
             .expire_at(&ledger, Retention::default(), in_days(days))
             .unwrap()
     };
+    for is_held in [false, true, true] {
+        store.record_legal_hold(&ledger, is_held).unwrap();
+    }
+    assert_eq!((expire(0).backups, expire(0).is_under_legal_hold), (0, true));
+    store.record_legal_hold(&ledger, false).unwrap();
     // The files and the merged small objects may still be in use, so they are not removed yet.
     let expired_immediately = expire(0);
     assert_eq!((expired_immediately.backups, expired_immediately.objects), (1, 1));

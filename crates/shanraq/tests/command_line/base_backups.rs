@@ -3,6 +3,7 @@
 use crate::command_line::backups::ArchiveFixture;
 use harness::binary::CommandOutput;
 use harness::node::Node;
+use harness::wait::eventually;
 use serde_json::{Value, json};
 use std::fs;
 use std::time::{Duration, Instant};
@@ -99,4 +100,20 @@ fn a_served_restore_starts_from_a_base_backup_and_backups_are_named_and_expired(
     assert_eq!(status[0]["points"], 1);
     assert_eq!(status[0]["objects"], status[0]["objects_in_30_days"]);
     assert_ne!(status[0]["bytes"], json!(0));
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn an_expiry_learns_of_a_legal_hold_and_of_its_release() {
+    let fixture = ArchiveFixture::new();
+    let node = fixture.serve("data");
+    node.run_ok("account create --id 1 --ledger 1 --code 1");
+    let is_held = || {
+        let output = fixture.run_backup(&["expire", "--from", &fixture.url()]);
+        output.stderr.contains("legal hold")
+    };
+    node.run_ok("privacy hold inquiry --everything --reason order");
+    eventually(is_held);
+    node.run_ok("privacy release inquiry");
+    eventually(|| !is_held());
 }

@@ -127,6 +127,9 @@ pub fn run(action: &BaseBackupAction, store_args: &StoreArgs, json: bool) -> Res
                     monthly: retention.monthly,
                 },
             )?;
+            if expired.is_under_legal_hold {
+                eprintln!("a legal hold covers the whole ledger, so every base backup was kept");
+            }
             for damage in &expired.damage {
                 eprintln!("warning: objects were kept because of damage: {damage}");
             }

@@ -64,6 +64,9 @@ pub(super) struct BaseBackupTask {
     last_bundle_check: Option<(Option<u64>, Instant)>,
     /// The generation of the keys at the last run.
     key_generation: u64,
+    /// Whether a legal hold covered the whole ledger at the last run.
+    is_held: bool,
+    is_hold_recorded: bool,
 }
 
 impl BackgroundTask for BaseBackupTask {
@@ -102,6 +105,8 @@ impl BaseBackupTask {
             last_run_failed: false,
             verified_backup_time: None,
             last_bundle_check: None,
+            is_held: false,
+            is_hold_recorded: false,
         }
     }
 
@@ -110,6 +115,10 @@ impl BaseBackupTask {
         if std::mem::replace(&mut self.key_generation, key_generation) != key_generation {
             // The recovery bundle may lack a new key.
             (self.next_poll_at, self.last_bundle_check) = (Instant::now(), None);
+        }
+        let is_held = self.shared.node.controls().privacy().holds_everything();
+        if std::mem::replace(&mut self.is_held, is_held) != is_held {
+            (self.next_poll_at, self.is_hold_recorded) = (Instant::now(), false);
         }
         if Instant::now() < self.next_poll_at {
             return;
@@ -128,6 +137,10 @@ impl BaseBackupTask {
         let store = self.store.take().map_or_else(|| self.shared.open_store(), Ok)?;
         let store = store.with_check_log(self.node_options.directory.join(CHECK_LOG_FILE));
         let ledger = ledger_name(&*self.shared.node.journal_reader())?;
+        if !self.is_hold_recorded && self.shared.is_writing() {
+            store.record_legal_hold(&ledger, self.is_held)?;
+            self.is_hold_recorded = true;
+        }
         // One bundle serves all shards.
         if store.shard().0 == 0 {
             self.check_bundle(&store, &ledger)?;

@@ -5,7 +5,7 @@
 
 use crate::columns::Record;
 use crate::file::FileBuilder;
-use crate::manifest::{Entry, Extent, FORMAT, LEDGER_OBJECT, Listing, Series, admission_object};
+use crate::manifest::{Entry, Extent, FORMAT, LEDGER_OBJECT, Listing, Series, admission_object, admissions};
 use crate::{ExportError, Objects, Result, Table, exported_shards};
 use history::{Filter, Order, Position};
 use ledger::{EVENTS_PER_REQUEST_MAX, Height, RowNumber};
@@ -141,7 +141,7 @@ impl Exporter {
             return Err(ExportError::OtherLedger { found, own });
         }
         // A shard has a folder only after it is in the placement, so the folders are listed first.
-        let exported = exported_shards(objects)?;
+        let (exported, admitted) = (exported_shards(objects)?, admissions(objects)?);
         let shard_count = self.node.shard_count();
         for &shard in exported.range(shard_count..) {
             for series in Table::ALL.map(|table| Series {
@@ -152,6 +152,11 @@ impl Exporter {
                 self.remove(series, &series.list(0)?, progress)?;
                 series.remove_staged()?;
             }
+        }
+        let undone = admitted.into_iter().filter(|(shard, _)| *shard >= shard_count);
+        let undone = Vec::from_iter(undone.map(|(_, name)| name));
+        if !undone.is_empty() && (self.confirm_writer)() {
+            objects.remove(undone)?;
         }
         for name in (1..shard_count).filter_map(|shard| self.admission_of(shard)) {
             get_or_create(objects, &name, "")?;

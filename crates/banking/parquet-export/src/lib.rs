@@ -14,7 +14,7 @@ mod verify;
 
 pub use columns::Table;
 pub use exporter::{Exporter, Progress, RECORDS_PER_FILE};
-pub use manifest::{check_layout, exported_shards};
+pub use manifest::{check_layout, expected_shards, exported_shards};
 pub use objects::{Dataset, Objects};
 pub use verify::{ShardManifest, TableReport};
 

@@ -22,6 +22,21 @@ pub(crate) fn admission_object(shard: u32, prefix: u64) -> String {
     format!("{MANIFEST}/shards/{shard}-{prefix:010x}")
 }
 
+/// The admission objects, each with its shard.
+pub(crate) fn admissions(objects: &dyn Objects) -> Result<Vec<(u32, String)>> {
+    let folder = format!("{MANIFEST}/shards");
+    let parse = |name: &String| Some((name.split_once('-')?.0.parse().ok()?, format!("{folder}/{name}")));
+    Ok(objects.list(&folder, "")?.iter().filter_map(parse).collect())
+}
+
+/// The shards that the dataset's ledger has, whether or not they have a folder.
+///
+/// # Errors
+/// [`ExportError::Store`].
+pub fn expected_shards(objects: &dyn Objects) -> Result<BTreeSet<u32>> {
+    Ok(admissions(objects)?.into_iter().map(|(shard, _)| shard).collect())
+}
+
 /// What a file says about itself, in its footer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Extent {

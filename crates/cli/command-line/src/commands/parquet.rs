@@ -7,7 +7,9 @@ use backup::restore_target::{lock_for_reading, read_local};
 use clap::{Args, Subcommand};
 use journal::BlockReader;
 use node::{DataLayout, SystemClock};
-use parquet_export::{Dataset, ExportError, ShardManifest, TableReport, check_layout, exported_shards};
+use parquet_export::{
+    Dataset, ExportError, ShardManifest, TableReport, check_layout, expected_shards, exported_shards,
+};
 use serde_json::json;
 use server::config::Config;
 use std::collections::BTreeMap;
@@ -85,6 +87,11 @@ pub fn run(args: &ParquetArgs) -> Result<bool> {
     shards.extend(own_shards.keys());
     let (mut tables, mut problems) = (Vec::new(), Vec::new());
     note_problem(check_layout(&dataset).map_err(Into::into), &mut problems)?;
+    problems.extend(expected_shards(&dataset)?.difference(&shards).map(|shard| {
+        let object = format!("shard={shard}");
+        let problem = "has no files. If it has no accounts yet, show that with --dir or --config".to_owned();
+        ExportError::Invalid { object, problem }.to_string()
+    }));
     for shard in shards {
         let result = verify_shard(&dataset, shard, own_shards.get(&shard), has_all_shards);
         let reports = note_problem(result, &mut problems)?.unwrap_or_default();

@@ -6,7 +6,7 @@
 use crate::RequestBody;
 use budget::{Budget, Fullness};
 use controls_state::compliance::{Compliance, Finding};
-use ledger::{Archive, ArchiveFault, TransferFlags};
+use ledger::{Archive, ArchiveFault, Transfer, TransferFlags};
 use records::Collection;
 use state::State;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -75,6 +75,20 @@ pub fn has_room_for_cases(compliance: &Compliance, findings: &[Finding]) -> bool
                 <= Budget::of_process().shares.state)
 }
 
+/// The transfers of all chains except those that a full state must still book: a chain that resolves as many holds as it places,
+/// such as a partial capture or an extension. A closing transfer does not count, because an account has at most one.
+pub(crate) fn outside_renewals(transfers: &[Transfer]) -> impl Iterator<Item = &Transfer> {
+    let resolves = TransferFlags::POST_PENDING_TRANSFER | TransferFlags::VOID_PENDING_TRANSFER;
+    let closes = TransferFlags::CLOSING_DEBIT | TransferFlags::CLOSING_CREDIT;
+    let is_renewal = move |chain: &[Transfer]| {
+        let count = |flags| chain.iter().filter(|it| it.flags.intersects(flags)).count();
+        let (placed, freed) = (count(TransferFlags::PENDING), count(resolves | closes));
+        count(TransferFlags::SCHEDULED) == 0 && (1..=freed).contains(&placed)
+    };
+    let chains = transfers.split_inclusive(|it| !it.flags.contains(TransferFlags::LINKED));
+    chains.filter(move |chain| !is_renewal(chain)).flatten()
+}
+
 /// Whether a request has a new id, or a longer label, that would stay in memory. A retry has none. Since labels and the
 /// mapping keep their earlier versions, they cannot change once the state is exhausted.
 pub(crate) fn would_grow(
@@ -88,7 +102,7 @@ pub(crate) fn would_grow(
             accounts.events.iter().any(|it| ledger.account(it.id).is_none())
         }
         RequestBody::CreateTransfers(transfers) => {
-            for transfer in &transfers.events {
+            for transfer in outside_renewals(&transfers.events) {
                 if transfer
                     .flags
                     .intersects(TransferFlags::PENDING | TransferFlags::SCHEDULED)

@@ -48,6 +48,10 @@ fn a_full_node_refuses_only_new_state_and_starts_again() {
     }
     wait_until("the node warns", || client.has_problem("NOD-0054"));
     assert_eq!(book(client, 1, hold()), "created");
+    assert_eq!(
+        book(client, 4, json!({ "amount": 9, "flags": ["pending"] })),
+        "created"
+    );
     while create_accounts(client, batch).0 == 200 {
         batch += 1;
     }
@@ -80,6 +84,13 @@ fn a_full_node_refuses_only_new_state_and_starts_again() {
         }
     });
     check(12);
+    let capture = json!({ "id": "5", "amount": "1", "final": false });
+    assert_eq!(
+        client.request("", "POST", "/v1/transfers/4/capture", &capture).0,
+        201
+    );
+    let closing = json!({ "debit_account_id": 3, "amount": 0, "flags": ["pending", "closing_debit"] });
+    assert_eq!(book(client, 6, closing), "created");
     assert_eq!(
         book(
             client,

@@ -59,8 +59,7 @@ impl Node {
         }
         // A capture or a void only frees memory.
         let resolves = TransferFlags::POST_PENDING_TRANSFER | TransferFlags::VOID_PENDING_TRANSFER;
-        for transfer in transfers
-            .iter()
+        for transfer in crate::state_size::outside_renewals(transfers)
             .filter(|it| !it.flags.intersects(resolves) && !controls.has_approved(it.id, now))
         {
             let concerned = BTreeSet::from(

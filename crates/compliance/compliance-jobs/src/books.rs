@@ -10,7 +10,7 @@ use history::Filter;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs, TransferId};
-use node::{AccountEntryFilter, SystemClock};
+use node::AccountEntryFilter;
 use payment_view::Ancestry;
 use reconciliation::{
     Book, Break, Import, ImportDraft, LATE_BOOKING_DAYS, LedgerEntry, Options, Part, Proof, ReconcileError,
@@ -185,7 +185,7 @@ impl Service {
         // Without the account keys, the references of transfers would merely be missing.
         self.node.key_set()?;
         let book = self.book(import.account).await?;
-        let now = SystemClock::wall_clock_now().0;
+        let now = self.node.now().0;
         let read_until = self
             .node
             .balance_at(import.account, TimestampNs::MAX)
@@ -495,7 +495,7 @@ impl Service {
         &self,
         measured: &mut Option<BreaksVersion>,
     ) -> Result<(), ComplianceError> {
-        let (controls, now) = (self.node.controls(), SystemClock::wall_clock_now().0);
+        let (controls, now) = (self.node.controls(), self.node.now().0);
         let version = BreaksVersion::new(controls.compliance(), now);
         if Some(version) == *measured || self.node.shard() != node::ShardId::FIRST {
             return Ok(());

@@ -6,7 +6,6 @@ use api::rest::params;
 use api::service::call::Call;
 use api::service::state::ApiState;
 use ledger::{ActorId, TimestampNs};
-use node::SystemClock;
 use payments::{PeriodError, StatementPeriod};
 use std::time::Instant;
 
@@ -39,7 +38,7 @@ pub(crate) fn parse_period(
 ) -> Result<StatementPeriod, ApiError> {
     let bank = state.gateway.time_zone()?;
     let zone = zone.or(bank.name.as_deref());
-    let now = SystemClock::wall_clock_now().max(state.gateway.ledger_time());
+    let now = state.gateway.now();
     StatementPeriod::parse(bounds, zone, now).map_err(to_error)
 }
 
@@ -53,7 +52,7 @@ pub(crate) fn parse_accounting_period(
     let calendar = state.gateway.reads.accounting_calendar()?;
     let day = |text: Option<&str>| jiff::civil::Date::strptime("%F", text?.trim()).ok();
     if let Some(last) = day(to) {
-        let now = SystemClock::wall_clock_now().max(state.gateway.ledger_time());
+        let now = state.gateway.now();
         let end = calendar.end_of(last).max(TimestampNs(1));
         (period.to, period.is_shortened) = (end.min(now), end > now);
     }

@@ -17,7 +17,6 @@ use axum::body::Body;
 use axum::http::{HeaderValue, header};
 use gateway::{LabeledAccount, Permission, action};
 use ledger::{AccountId, TimestampNs};
-use node::SystemClock;
 use payments::{
     Mapping, PaymentsError, StatementFormat, StatementPeriod, StatementRequest, account_names,
     write_statement_in_zone,
@@ -115,7 +114,7 @@ async fn build_statement(
     let mapping = stored_mapping(state)?;
     let bank = state.gateway.time_zone()?;
     let zone = zone.or(bank.name.as_deref());
-    let now = SystemClock::wall_clock_now().max(state.gateway.ledger_time());
+    let now = state.gateway.now();
     let period = StatementPeriod::parse([from, to], zone, now)
         .map_err(|error| ApiError::invalid_parameter(error.parameter, error.text))?;
     let request = StatementRequest {

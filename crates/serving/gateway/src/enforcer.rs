@@ -150,6 +150,12 @@ impl Enforcer {
         self.node.ledger_time()
     }
 
+    /// See [`Node::now`].
+    #[must_use]
+    pub fn now(&self) -> TimestampNs {
+        self.node.now()
+    }
+
     /// See [`Node::clock`].
     #[must_use]
     pub fn clock(&self) -> &node::SystemClock {

@@ -163,6 +163,13 @@ impl Node {
         self.clock().now().max(self.last_received_head().timestamp)
     }
 
+    /// The present, for whatever decides, expires or dates money outside the sequencer. It ignores a step of the wall clock
+    /// that is in doubt, and is never earlier than [`Self::ledger_time`].
+    #[must_use]
+    pub fn now(&self) -> TimestampNs {
+        self.clock().trusted_now().max(self.ledger_time())
+    }
+
     /// The height of the last block that was received or recovered.
     #[must_use]
     pub fn last_received_height(&self) -> Height {

@@ -11,7 +11,6 @@ use compliance_jobs::{CodeTotals, DatedFigures};
 use controls_state::compliance::{ChartEntry, ComplianceSetting};
 use controls_state::{Content, Setting};
 use ledger::{AccountId, TimestampNs};
-use node::SystemClock;
 use std::collections::BTreeSet;
 
 pub(super) fn code_figures(ledger: u32, totals: &CodeTotals) -> impl Iterator<Item = CodeFigures> {
@@ -100,7 +99,7 @@ pub(super) async fn read(state: &ApiState, call: &Call, cutoff: u64) -> Result<C
         calendar.compliance(),
         TimestampNs(cutoff - 1),
     );
-    let (last_day, now) = (calendar.day_at(end), SystemClock::wall_clock_now());
+    let (last_day, now) = (calendar.day_at(end), state.gateway.now());
     let figures = figures_before(state, call, cutoff).await?;
     let mut accounts_with_breaks = Vec::new();
     for account in Vec::from_iter(compliance.clearing_accounts()) {

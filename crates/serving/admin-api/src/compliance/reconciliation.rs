@@ -19,7 +19,6 @@ use compliance_jobs::{ComplianceError, StatementImport};
 use controls_state::compliance::ComplianceSetting;
 use gateway::{Permission, action};
 use ledger::AccountId;
-use node::SystemClock;
 use reconciliation::{
     Book, Options, Proof, ReadLimits, ReconcileError, Record, Report, StatementError, StatementFile,
 };
@@ -106,9 +105,11 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<Reconcili
 
 /// What the bank's clocks show, so that a break ages at the bank's midnight.
 fn local_clock_ns(state: &ApiState) -> Result<u64, ApiError> {
-    let offset = state.gateway.time_zone()?.zone.to_offset(jiff::Timestamp::now());
+    let now = state.gateway.now().0;
+    let instant = jiff::Timestamp::UNIX_EPOCH + std::time::Duration::from_nanos(now);
+    let offset = state.gateway.time_zone()?.zone.to_offset(instant);
     let offset_ns = i64::from(offset.seconds()) * 1_000_000_000;
-    Ok(SystemClock::wall_clock_now().0.saturating_add_signed(offset_ns))
+    Ok(now.saturating_add_signed(offset_ns))
 }
 
 async fn respond(
@@ -363,7 +364,7 @@ async fn resolve(state: ApiState, call: Call, mut input: Input<ResolveBreak>) ->
     } = input.read(&state, &call).await?.parse()?;
     let (account, book) = load(&state, &call, &input.path_value).await?;
     let note = note.map(|it| it.0).unwrap_or_default();
-    let (now, actor) = (SystemClock::wall_clock_now().0, actor_number(&call));
+    let (now, actor) = (state.gateway.now().0, actor_number(&call));
     let mut breaks = vec![break_id.0];
     breaks.extend(
         match_with
@@ -381,10 +382,7 @@ async fn resolve(state: ApiState, call: Call, mut input: Input<ResolveBreak>) ->
 async fn unmatch(state: ApiState, call: Call, mut input: Input<UndoMatch>) -> RestResult<Reconciliation> {
     let UndoMatch { match_id, note } = input.read(&state, &call).await?.parse()?;
     let (account, book) = load(&state, &call, &input.path_value).await?;
-    let (note, now) = (
-        note.map(|it| it.0).unwrap_or_default(),
-        SystemClock::wall_clock_now().0,
-    );
+    let (note, now) = (note.map(|it| it.0).unwrap_or_default(), state.gateway.now().0);
     let actor = actor_number(&call);
     let plan = move |book: &Book| book.plan_unmatch(match_id.0, &note, now, actor);
     let record = compute(&call, &book, plan).await?;
@@ -402,7 +400,7 @@ async fn explain_opening(
         .parse()
         .map_err(|_| invalid_field("amount", "must be a whole number of minor units"))?;
     let proof = prove(&state, &call, account, &book).await?;
-    let now = SystemClock::wall_clock_now().0;
+    let now = state.gateway.now().0;
     let planned = book.plan_opening(&proof, amount, &note.0, now, actor_number(&call));
     decide(&state, &call, account, book, planned).await
 }

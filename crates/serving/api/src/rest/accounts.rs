@@ -20,7 +20,6 @@ use api_types::transfers::TransferPage;
 use api_types::values::{AccountName, Alias, Decimal, List};
 use gateway::{AccountLabel, AccountQuery, PageToken, Permission, action};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs};
-use node::SystemClock;
 use records::DOCUMENTS_PER_COMMAND_MAX;
 
 const SEARCH_LIMIT_DEFAULT: u32 = 20;
@@ -154,7 +153,7 @@ async fn search_accounts(
 async fn balance_series(state: ApiState, call: Call, input: Input) -> RestResult<BalanceSeries> {
     let id = params::path_id(&input.path_value)?;
     let [from, to, points] = params::parse_query(input.uri.query(), &["from", "to", "points"])?;
-    let now = || SystemClock::wall_clock_now().max(state.gateway.ledger_time());
+    let now = || state.gateway.now();
     let to = params::timestamp("to", to.as_deref())?.unwrap_or_else(now).0;
     let from = params::timestamp("from", from.as_deref())?;
     let from = from.map_or(to.saturating_sub(SERIES_SPAN_DEFAULT_NS), |from| from.0);

@@ -11,7 +11,7 @@ use data_encoding::BASE64;
 use http::HeaderMap;
 use ledger::Transfer;
 use ledger::envelope::PartyChange;
-use node::{RequestBody, SubmitError, SystemClock};
+use node::{RequestBody, SubmitError};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -106,13 +106,13 @@ impl Controls {
         let pending = || {
             self.node
                 .controls()
-                .pending_proposal(maker, &hash, SystemClock::wall_clock_now())
+                .pending_proposal(maker, &hash, self.node.now())
                 .cloned()
         };
-        if let Some(rejected) =
-            self.node
-                .controls()
-                .rejected_proposal(maker, &hash, SystemClock::wall_clock_now())
+        if let Some(rejected) = self
+            .node
+            .controls()
+            .rejected_proposal(maker, &hash, self.node.now())
         {
             return Err(self.with_proposal_status(SubmitError::ApprovalRequired {
                 reason: Reason::ProtectedChange,
@@ -142,8 +142,7 @@ impl Controls {
         request: Request<'_>,
         only_pending: bool,
     ) -> Result<Vec<VisibleProposal>, AuthError> {
-        let (controls, now, mut visible) =
-            (self.controls(request)?, SystemClock::wall_clock_now(), Vec::new());
+        let (controls, now, mut visible) = (self.controls(request)?, self.node.now(), Vec::new());
         let listed = controls
             .proposals()
             .rev()
@@ -189,7 +188,7 @@ impl Controls {
         request: Request<'_>,
         proposal: Arc<Proposal>,
     ) -> Result<VisibleProposal, AuthError> {
-        let (caller, now) = (request.caller, SystemClock::wall_clock_now());
+        let (caller, now) = (request.caller, self.node.now());
         let shows_content = self.shows_content(request, &proposal).await?;
         let (status, number) = (proposal.status(now), caller.actor().map_or(0, |user| user.number));
         let may_approve = self.admit(caller, &APPROVE_PROPOSAL).is_ok();

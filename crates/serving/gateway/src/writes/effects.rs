@@ -10,7 +10,7 @@ use crate::unfiltered::Holds;
 use crate::{AuthError, Request, Writes};
 use foldhash::{HashMap, HashSet};
 use ledger::{AccountId, Amount, LedgerId, Transfer, TransferFlags as Flags, TransferId};
-use node::{Preconditions, SystemClock};
+use node::Preconditions;
 use policy::Event;
 use std::borrow::Cow;
 use std::time::Instant;
@@ -97,7 +97,14 @@ impl Writes {
             }
         }
         let denied = match is_unambiguous {
-            true => denied_effects(deadline, permissions, &effects, &transfer_accounts, &holds)?,
+            true => denied_effects(
+                deadline,
+                self.node.now(),
+                permissions,
+                &effects,
+                &transfer_accounts,
+                &holds,
+            )?,
             false => Vec::new(),
         };
         Ok(Decision {
@@ -114,6 +121,7 @@ impl Writes {
 
 fn denied_effects(
     deadline: Instant,
+    now: ledger::TimestampNs,
     permissions: &Permissions,
     effects: &[Transfer],
     transfer_accounts: &TransferAccounts,
@@ -121,7 +129,6 @@ fn denied_effects(
 ) -> Result<Vec<usize>, AuthError> {
     /// Expressions that Cedar interprets are slow, so a large request can outlast its deadline here.
     const DEADLINE_CHECK_INTERVAL: usize = 64;
-    let now = SystemClock::wall_clock_now();
     let mut denied = Vec::new();
     let mut chain_start: usize = 0;
     let mut evaluated: usize = 0;

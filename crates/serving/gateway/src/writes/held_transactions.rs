@@ -12,7 +12,7 @@ use ledger::{
     Balances, CreateTransferResult, RENEWALS_SINCE, TimestampNs, TransactionOutcome, Transfer, TransferId,
     TransferReply,
 };
-use node::{SubmitError, SystemClock, TransferRecord};
+use node::{SubmitError, TransferRecord};
 
 /// A request to change the holds of a payment.
 struct HoldRequest<'a> {
@@ -109,7 +109,7 @@ impl Writes {
             legs,
             change,
             follow_up,
-            now: SystemClock::wall_clock_now().max(self.node.ledger_time()),
+            now: self.node.now(),
         };
         let key = self.key_of_hold_request(&asked)?;
         let (mut chain, mut own) = self.plan_hold_request(&asked).await?;

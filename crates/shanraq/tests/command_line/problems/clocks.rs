@@ -115,3 +115,30 @@ fn a_doubted_step_outlasts_a_restart_and_only_a_gap_ends_a_key() {
         assert_eq!(app.send("GET", "/v1/accounts/1", "", "").unwrap().0, 401);
     }
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_doubted_step_shortens_no_renewed_hold() {
+    let mut scene = Scene::start("");
+    let hold = json!({ "debit_account_id": 1, "credit_account_id": 2, "amount": 7, "ledger": 1, "code": 1, "flags": ["pending"], "timeout": 604_800 });
+    assert_eq!(scene.node.request("", "PUT", "/v1/transfers/9", &hold).0, 201);
+    scene.set_clock("+0");
+    scene.restart("");
+    scene.set_clock("+8d");
+    eventually(|| scene.node.has_problem("NOD-0010"));
+    let capture = json!({ "id": "10", "amount": "1", "final": false });
+    assert_eq!(
+        scene
+            .node
+            .request("", "POST", "/v1/transfers/9/capture", &capture)
+            .0,
+        201
+    );
+    let transfers = scene.node.get("/v1/accounts/1/transfers");
+    let timeouts = transfers["transfers"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter_map(|it| it["timeout"].as_u64());
+    assert_eq!(timeouts.filter(|it| *it > 600_000).count(), 2, "{transfers}");
+}

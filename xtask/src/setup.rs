@@ -27,6 +27,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("nftables", "/usr/sbin/nft"),
     ("openssh-client", "ssh-keygen"),
     ("openssl", "openssl"),
+    ("strace", "strace"),
     ("pebble", "pebble"),
     ("procps", "pkill"),
     ("python3-aiosmtpd", "/usr/share/doc/python3-aiosmtpd/copyright"),

@@ -2,10 +2,15 @@
 
 use crate::store::ListedObject;
 use jiff::Timestamp;
+use std::collections::BTreeMap;
 use std::fs::{self, DirEntry};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
+
+/// The device on which this process has last seen the files of each archive directory. All of its stores share it.
+static DEVICES: Mutex<BTreeMap<PathBuf, u64>> = Mutex::new(BTreeMap::new());
 
 /// The archive's directory, and the prefix of a shard's objects in it.
 pub(crate) struct LocalDirectory(PathBuf, String);
@@ -16,15 +21,30 @@ impl LocalDirectory {
             .map(|path| Self(path.into(), prefix.to_owned()))
     }
 
-    /// Fails if the directory has disappeared. It is never created, because its disk may be unmounted.
+    /// Fails if the directory has disappeared, or if only its empty mount point is left. It is never created, because its disk may
+    /// be unmounted.
     pub(crate) fn require_exists(&self) -> io::Result<()> {
-        match self.0.is_dir() {
-            true => Ok(()),
-            false => Err(io::Error::other(format!(
-                "directory {} does not exist",
+        let fail = |problem| {
+            Err(io::Error::other(format!(
+                "directory {} {problem}",
                 self.0.display()
-            ))),
+            )))
+        };
+        let Some(metadata) = fs::metadata(&self.0).ok().filter(fs::Metadata::is_dir) else {
+            return fail("does not exist");
+        };
+        let devices = || DEVICES.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = devices().get(&self.0).copied();
+        if known == Some(metadata.dev()) {
+            return Ok(());
         }
+        // A volume that is mounted again can have another device number, but it has its files.
+        if fs::read_dir(&self.0)?.next().is_some() {
+            devices().insert(self.0.clone(), metadata.dev());
+        } else if known.is_some() {
+            return fail("is now empty and on another device; mount its volume again");
+        }
+        Ok(())
     }
 
     /// The entries of a folder whose names are valid UTF-8, ordered by name. A missing folder is empty.

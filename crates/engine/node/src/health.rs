@@ -97,10 +97,19 @@ impl Node {
             (percent >= crate::state_size::WARNING_PERCENT).then(low),
         );
         list.set(&problems::LAGGING, shared.write_blocker().map(str::to_owned));
+        let is_unresponsive = shared.journal_is_unresponsive();
+        let is_remote = shared.journal_is_remote.load(Ordering::Relaxed);
+        list.set(
+            &problems::DISK_HANGS,
+            cause_if(
+                is_unresponsive && !is_remote,
+                "a block is not becoming durable, so writes are refused",
+            ),
+        );
         list.set(
             &problems::DATABASE_REFUSES,
             cause_if(
-                shared.journal_is_unresponsive(),
+                is_unresponsive && is_remote,
                 "PostgreSQL does not respond, or too few standbys acknowledge commits",
             ),
         );

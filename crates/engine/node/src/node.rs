@@ -612,7 +612,7 @@ impl Node {
         self.inner.shared.last_append_at.get()
     }
 
-    /// Whether new writes are rejected because a block has waited too long for a remote journal.
+    /// Whether new writes are rejected because a block has waited too long for the journal.
     #[must_use]
     pub fn is_journal_unresponsive(&self) -> bool {
         self.inner.shared.journal_is_unresponsive()

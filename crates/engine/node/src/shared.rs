@@ -124,6 +124,8 @@ impl AtomicInstant {
 
 /// Longer than a commit over a poor network link, and longer than most failovers of the primary.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(5);
+/// A busy disk can take seconds for a sync, and no other node can take over from this one.
+const DISK_UNRESPONSIVE_AFTER: Duration = Duration::from_secs(20);
 /// The most unflushed index parts before writes must wait: one being flushed and one queued.
 pub const INDEX_BACKLOG_MAX: usize = 2;
 /// The merge backlog at which merging is no longer throttled, because lookups must search every run.
@@ -210,14 +212,15 @@ impl SharedState {
         (!is_done).then(|| started_at.elapsed())
     }
 
-    /// Whether a remote journal or its required replicas have been unresponsive for so long that new writes
+    /// Whether the journal's disk, its database or its required replicas have been unresponsive for so long that new writes
     /// are rejected. They would only time out with an unknown outcome.
     pub fn journal_is_unresponsive(&self) -> bool {
-        self.journal_is_remote.load(Ordering::Relaxed)
+        let limit = match self.journal_is_remote.load(Ordering::Relaxed) {
+            true => UNRESPONSIVE_AFTER,
+            false => DISK_UNRESPONSIVE_AFTER,
+        };
+        self.append_in_flight_for().is_some_and(|time| time >= limit)
             && !self.inbox.is_full(StorageArea::Journal)
-            && self
-                .append_in_flight_for()
-                .is_some_and(|time| time >= UNRESPONSIVE_AFTER)
     }
 
     /// The local problem (disk or index) that would prevent this node from writing, if any.

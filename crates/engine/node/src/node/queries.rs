@@ -199,7 +199,8 @@ impl Node {
         query: impl FnOnce(&Reader) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, ReadError> {
         let reader = self.up_to_date_history().await?;
-        run_blocking(move || query(&reader).map_err(to_read_error)).await
+        let result = run_blocking(move || Ok(query(&reader))).await?;
+        result.map_err(|error| self.to_read_error(error))
     }
 
     /// Like [`Node::query_history`], for a query that reads many rows. It runs below commit priority.
@@ -208,7 +209,21 @@ impl Node {
         query: impl FnOnce(&Reader) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, ReadError> {
         let reader = self.up_to_date_history().await?;
-        run_query(move || query(&reader).map_err(to_read_error)).await
+        let result = run_query(move || Ok(query(&reader))).await?;
+        result.map_err(|error| self.to_read_error(error))
+    }
+
+    fn to_read_error(&self, error: HistoryError) -> ReadError {
+        match error {
+            HistoryError::Stopped(_) => ReadError::Unavailable,
+            HistoryError::InvalidFilter(filter) => ReadError::Filter(filter),
+            HistoryError::Damaged { .. } => {
+                self.problems()
+                    .set(&crate::problems::INDEX_DAMAGED, Some(error.to_string()));
+                log_history_error(error)
+            }
+            error => log_history_error(error),
+        }
     }
 
     async fn up_to_date_history(&self) -> Result<Reader, ReadError> {
@@ -277,14 +292,6 @@ pub(super) fn check_id_count(count: usize) -> Result<(), ReadError> {
         Err(ReadError::InvalidIdCount)
     } else {
         Ok(())
-    }
-}
-
-fn to_read_error(error: HistoryError) -> ReadError {
-    match error {
-        HistoryError::Stopped(_) => ReadError::Unavailable,
-        HistoryError::InvalidFilter(filter) => ReadError::Filter(filter),
-        error => log_history_error(error),
     }
 }
 

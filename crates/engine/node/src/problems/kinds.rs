@@ -170,3 +170,19 @@ pub const RULES_OUTDATED: ProblemKind = ProblemKind {
     grace_s: 10,
     remedy: "Upgrade every node and shard. In a cluster, then run `shanraq cluster activate`.",
 };
+
+pub const DISK_HANGS: ProblemKind = ProblemKind {
+    code: "NOD-0056",
+    title: "the journal's disk does not respond",
+    effect: FailsCheck("disk"),
+    grace_s: 0,
+    remedy: "Check the disk and its mount. If it does not recover, restore the ledger on another machine.",
+};
+
+pub const INDEX_DAMAGED: ProblemKind = ProblemKind {
+    code: "NOD-0057",
+    title: "the history index is damaged",
+    effect: Reported,
+    grace_s: 0,
+    remedy: "Stop the node, delete `history/` in its data directory, and start it. It rebuilds the index from the journal.",
+};

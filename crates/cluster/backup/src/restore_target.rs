@@ -305,7 +305,7 @@ fn chown_like(model: &Path, file: &Path) -> Result<()> {
 /// Rejects a directory that contains anything except what an interrupted command may have left.
 fn require_empty(directory: &Path, layout: &DataLayout) -> Result<()> {
     let (lock_file, partial_keys) = (directory.join("lock"), layout.key_file.with_extension("tmp"));
-    let marker = directory.join(crate::archiving::TEST_RESTORE_MARKER);
+    let marker = directory.join(node::TEST_RESTORE_MARKER);
     let shards = match layout.unfinished_journal.exists() {
         true => DataLayout::shard_directory(directory, 0)
             .parent()

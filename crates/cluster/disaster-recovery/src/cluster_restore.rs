@@ -34,7 +34,6 @@ pub struct ClusterRestoreOptions<'a> {
     pub ledger: Option<&'a str>,
     pub timeline: Option<&'a str>,
     pub discarded: Option<&'a Path>,
-    pub await_replay: bool,
     pub leave_out: &'a [String],
 }
 
@@ -49,7 +48,6 @@ impl<'a> ClusterRestoreOptions<'a> {
             ledger: None,
             timeline: None,
             discarded: None,
-            await_replay: false,
             leave_out: &[],
         }
     }
@@ -87,7 +85,6 @@ pub fn run(options: &ClusterRestoreOptions<'_>, progress: &dyn Fn(&str)) -> Resu
     restore_command.args(["restore", "--from"]).args(archive);
     restore_command.arg("--key-file").arg(secrets.join("ledger-keys"));
     restore_command.args(["--to", &writer_url(&shards[0]), "--separate-shards"]);
-    restore_command.args(options.await_replay.then_some("--await-replay"));
     for shard in &shards[1..] {
         restore_command.args([
             "--shard-to",

@@ -282,6 +282,12 @@ impl Trail {
         witnesses: &[controls_state::Witness],
         sizes: &mut HashMap<String, u64>,
     ) -> BTreeMap<String, String> {
+        // A witness that had cosigned a rehearsal's log would take the real one for a fork.
+        if self.node.directory().join(node::TEST_RESTORE_MARKER).exists() {
+            let not_asked =
+                |it: &controls_state::Witness| (it.url.clone(), "a test restore asks no witness".to_owned());
+            return witnesses.iter().map(not_asked).collect();
+        }
         let (unsigned, size) = (signed.clone(), signed.checkpoint.size);
         let prove = |old_size| {
             self.with_store(|store| store.consistency_proof(old_size, size))

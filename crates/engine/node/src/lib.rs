@@ -113,3 +113,6 @@ pub mod parts {
     pub use crate::shared::SharedState;
     pub use crate::snapshots::SnapshotMark;
 }
+
+/// `restore --test` leaves this file in the data directory. Such a ledger sends nothing outside.
+pub const TEST_RESTORE_MARKER: &str = "test-restore";

@@ -7,6 +7,7 @@ use api::ShardsConfig;
 use node::Node;
 use node::problems::SHARD_HAS_PROBLEM;
 use runtime::tasks::{BackgroundTask, NextRun, OnShutdown, Shutdown};
+use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -21,11 +22,17 @@ pub(crate) struct EmbeddedServers {
     shards: ShardsConfig,
     nodes: Vec<Node>,
     running: Vec<(oneshot::Sender<()>, JoinHandle<Result<()>>)>,
+    failures: Sender<anyhow::Error>,
 }
 
 impl EmbeddedServers {
     /// Starts the shards that were added earlier.
-    pub(crate) fn start(config: &Config, first_shard: &Node, shards: ShardsConfig) -> Result<Self> {
+    pub(crate) fn start(
+        config: &Config,
+        first_shard: &Node,
+        shards: ShardsConfig,
+        failures: Sender<anyhow::Error>,
+    ) -> Result<Self> {
         let mut servers = Self {
             config: Config {
                 clock: Some(first_shard.clock().clone()),
@@ -35,6 +42,7 @@ impl EmbeddedServers {
             shards,
             nodes: Vec::new(),
             running: Vec::new(),
+            failures,
         };
         for shard in first_shard.joined_shards()? {
             let config = config.for_embedded_shard(u8::try_from(shard.0)?);
@@ -114,6 +122,7 @@ impl Drop for EmbeddedServers {
         for thread in threads {
             if let Ok(Err(error)) = thread.join() {
                 tracing::error!(%error, "a shard has stopped with an error");
+                _ = self.failures.send(error);
             }
         }
     }

@@ -4,7 +4,7 @@ use crate::config::Config;
 use anyhow::{Context, Result, ensure};
 use api::ApiConfig;
 use archive::ArchiveLocation;
-use backup::archiving::{TEST_RESTORE_MARKER, is_confirmed_writer};
+use backup::archiving::is_confirmed_writer;
 use backup::data_directory::absolute_path;
 use backup::lost_history::VisibleBlocks;
 use jiff::SignedDuration;
@@ -84,9 +84,7 @@ pub(crate) fn start(
         return Ok(());
     };
     // A rehearsal would remove the newest files of the ledger in use.
-    let first_shard = config.shard.as_ref().and_then(|it| it.embedded_in.as_ref());
-    let mut directories = first_shard.into_iter().chain([&config.node.directory]);
-    if directories.any(|it| it.join(TEST_RESTORE_MARKER).exists()) {
+    if crate::shard_copy::is_test_restore(config) {
         tracing::warn!("this ledger is a test restore, so it is not exported as Parquet");
         return Ok(());
     }

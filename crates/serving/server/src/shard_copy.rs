@@ -5,8 +5,8 @@
 
 use crate::config::Config;
 use anyhow::{Context, Result};
-use backup::archiving::TEST_RESTORE_MARKER;
 use node::Node;
+use node::TEST_RESTORE_MARKER;
 use shard_network::WriterRefusal;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
@@ -19,7 +19,9 @@ const ORIGIN_FILE: &str = "shard-origin";
 const CLONE_MARK: &[u8] = b"0";
 
 pub(crate) fn is_test_restore(config: &Config) -> bool {
-    config.node.directory.join(TEST_RESTORE_MARKER).exists()
+    let first_shard = config.shard.as_ref().and_then(|it| it.embedded_in.as_ref());
+    let mut directories = first_shard.into_iter().chain([&config.node.directory]);
+    directories.any(|it| it.join(TEST_RESTORE_MARKER).exists())
 }
 
 /// Why the node's directory may not write for its shard, if there is a reason.

@@ -20,6 +20,7 @@ use runtime::tasks::TaskRunner;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
@@ -41,6 +42,8 @@ pub struct Server {
     member: Option<Arc<Member>>,
     node: Node,
     config: Config,
+    /// The errors with which the added shards of this process have stopped.
+    shard_failures: Option<Receiver<anyhow::Error>>,
 }
 
 /// Starts logging and a node, and serves until SIGTERM or SIGINT. `announce` receives the API's address once
@@ -78,7 +81,9 @@ impl Server {
         }
         let shards = ShardsConfig::Embedded(Arc::default());
         let mut server = Self::start_shard(config, shards.clone(), None)?;
-        let added_shards = EmbeddedServers::start(config, &server.node, shards)?;
+        let (failures, received_failures) = mpsc::channel();
+        server.shard_failures = Some(received_failures);
+        let added_shards = EmbeddedServers::start(config, &server.node, shards, failures)?;
         server.tasks.spawn(added_shards)?;
         Ok(server)
     }
@@ -89,8 +94,13 @@ impl Server {
         shards: ShardsConfig,
         log_level: Option<LogLevelHandle>,
     ) -> Result<Self> {
+        crate::archive_marker::require_archive(config)?;
         let backup = config.backup_settings()?;
         let (mut tasks, mut api_config) = (TaskRunner::default(), config.api_config());
+        if crate::shard_copy::is_test_restore(config) && !api_config.webhooks.allow.is_empty() {
+            tracing::warn!("this ledger is a test restore, so it sends no webhooks");
+            api_config.webhooks.allow.clear();
+        }
         api_config.max_connections = crate::resources::prepare(config);
         if config.shard.as_ref().is_none_or(|it| it.embedded_in.is_none()) {
             tasks.spawn(crate::resources::MemoryTask::default())?;
@@ -138,7 +148,7 @@ impl Server {
         if matches!(api_config.shards, Some(ShardsConfig::Remote { .. })) {
             api_config.fencing.writer_refusal = crate::shard_copy::refusal(config, &node, is_clone)?;
         }
-        crate::archive_marker::record_or_warn(config);
+        crate::archive_marker::record(config)?;
         // A copy must not write to the archive of the original.
         let backup = backup.filter(|_| api_config.fencing.writer_refusal.is_none());
         if let Some(backup) = backup.clone().filter(|_| config.shard_number() == 0) {
@@ -204,6 +214,7 @@ impl Server {
             member,
             node,
             config: config.clone(),
+            shard_failures: None,
         })
     }
 
@@ -287,10 +298,10 @@ impl Server {
             }
             Ok(())
         })?;
-        self.shut_down();
+        let archived = self.shut_down();
         self.runtime.shutdown_timeout(BLOCKING_WORK_TIMEOUT);
         tracing::info!("stopped; every accepted request was answered");
-        Ok(())
+        archived
     }
 
     /// Like [`Server::serve`], for an added shard in the process of shard 0.
@@ -302,18 +313,27 @@ impl Server {
             api_config,
             stop,
         ))?;
-        self.shut_down();
+        let archived = self.shut_down();
         self.runtime.shutdown_timeout(BLOCKING_WORK_TIMEOUT);
-        Ok(())
+        archived
     }
 
-    fn shut_down(&mut self) {
+    /// Fails if blocks are left that only this node's disk has.
+    fn shut_down(&mut self) -> Result<()> {
         self.node.stop();
-        // Another process may go on writing to a journal in PostgreSQL, but not to a local one.
-        if let (Some(archiving), None) = (&self.archiving, &self.config.journal.postgres) {
-            archiving.mark_complete();
-        }
+        // Another process may go on writing to a journal in PostgreSQL, and archives it then.
+        let archiving = self
+            .archiving
+            .as_ref()
+            .filter(|_| self.config.journal.postgres.is_none());
+        archiving.inspect(|it| it.mark_complete());
         self.tasks.shut_down();
+        archiving.map_or(Ok(()), Archiving::require_caught_up)?;
+        self.shard_failures
+            .iter()
+            .flat_map(Receiver::try_iter)
+            .next()
+            .map_or(Ok(()), Err)
     }
 }
 

@@ -104,7 +104,7 @@ fn a_served_restore_starts_from_a_base_backup_and_backups_are_named_and_expired(
 
 #[test]
 #[ignore = "slow: runs the binary"]
-fn an_expiry_learns_of_a_legal_hold_and_of_its_release() {
+fn a_legal_hold_reaches_an_expiry_and_outlasts_a_restore_to_before_its_release() {
     let fixture = ArchiveFixture::new();
     let node = fixture.serve("data");
     node.run_ok("account create --id 1 --ledger 1 --code 1");
@@ -114,6 +114,17 @@ fn an_expiry_learns_of_a_legal_hold_and_of_its_release() {
     };
     node.run_ok("privacy hold inquiry --everything --reason order");
     eventually(is_held);
+    let height = node.get("/status")["height"].clone();
     node.run_ok("privacy release inquiry");
     eventually(|| !is_held());
+
+    fixture.wait_for_archive(&node);
+    fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    let restored = fixture.restore("restored", &["--test", "--height", height.as_str().unwrap()]);
+    assert_eq!(
+        restored.json()[0]["restrictions_kept"],
+        json!(["legal-hold:inquiry"])
+    );
+    let status = Node::start_in(&fixture.path("restored")).run("privacy status --json");
+    assert!(status.stdout.contains("inquiry"), "{status:?}");
 }

@@ -281,7 +281,7 @@ fn parse_u64(text: &Value) -> u64 {
 
 #[track_caller]
 fn assert_names_damage(output: &CommandOutput) {
-    let codes = ["ARC-0003", "ARC-0004", "ARC-0009", "ARC-0010"];
+    let codes = ["ARC-0003", "ARC-0004", "ARC-0008", "ARC-0009", "ARC-0010"];
     assert!(
         codes
             .iter()

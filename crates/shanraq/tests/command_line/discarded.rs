@@ -216,10 +216,7 @@ fn a_replay_reproduces_expiries_and_scheduled_transfers_or_names_the_difference(
     node.run_ok(&replay_command);
     assert_eq!(balances(&node), original_balances);
 
-    let unlisted = fixture.restore(
-        "unlisted",
-        &["--after-transfer", "20", "--test", "--await-replay"],
-    );
+    let unlisted = fixture.restore("unlisted", &["--after-transfer", "20", "--test"]);
     assert!(unlisted.json()[0]["waiting"].as_u64() > Some(0));
 
     let (node, replay_command) = prepare_replay("unproven", &["--after-transfer", "5"]);

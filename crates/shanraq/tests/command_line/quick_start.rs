@@ -1,6 +1,6 @@
 //! `shanraq up` while it serves: the demo's waiting work, and an empty ledger with its setup link.
 
-use harness::binary::shanraq;
+use harness::binary::{CommandOutput, shanraq};
 use harness::node::Node;
 use serde_json::{Value, json};
 use std::fs;
@@ -131,12 +131,38 @@ fn an_empty_ledger_is_secured_by_its_link_and_starts_again() {
     assert!(!file.exists());
     assert_eq!(node.request("", "GET", "/v1/ledgers", &Value::Null).0, 401);
 
-    let has_warning = || {
-        let log = fs::read_to_string(dir.path().join("log")).expect("the log is readable");
-        log.contains("backups have stopped")
-    };
-    assert!(!has_warning());
     drop(node);
-    let _node = up(dir.path(), &["--empty"]);
-    harness::wait::wait_until("the warning about the missing archive", has_warning);
+    let mut without_archive = shanraq();
+    without_archive
+        .current_dir(dir.path())
+        .args(["up", "--empty", "--once"]);
+    CommandOutput::capture(&mut without_archive).assert_fails(1, &["backups would stop", "was-archived"]);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn the_archive_and_the_key_that_the_first_start_shows_replace_the_disk() {
+    let dir = tempfile::tempdir().expect("the directory is created");
+    let run = |line: &str| {
+        CommandOutput::capture(
+            shanraq()
+                .current_dir(dir.path())
+                .args(line.split(' '))
+                .arg("--json"),
+        )
+        .json()
+    };
+    let [first, second] = [(); 2].map(|()| run("up --once --archive backup"));
+    assert_eq!(second["recovery_key"], Value::Null);
+    fs::write(dir.path().join("key"), first["recovery_key"].as_str().unwrap()).unwrap();
+    fs::remove_dir_all(dir.path().join("shanraq-data")).unwrap();
+    run("backup unpack --from backup --recovery-key-file key --out bundle");
+    run("backup verify --from backup --key-file bundle/keys");
+    run("backup restore --from backup --key-file bundle/keys --to shanraq-data");
+    let totals = |output: &Value| {
+        let ledgers = output["trial_balance"].as_array().unwrap().iter();
+        Vec::from_iter(ledgers.map(|it| it["totals"].clone()))
+    };
+    assert!(totals(&first)[0].is_object());
+    assert_eq!(totals(&run("up --once --archive backup")), totals(&first));
 }

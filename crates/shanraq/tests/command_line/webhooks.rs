@@ -285,6 +285,12 @@ fn a_restore_keeps_later_removals_and_rotations_but_no_later_webhook() {
     fixture.wait_for_archive(&node);
     drop(node);
     std::fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    fixture.restore("rehearsal", &["--test"]).json();
+    let mut serve = harness::node::serve_command(&fixture.path("rehearsal"));
+    std::fs::write(fixture.path("rehearsal.toml"), &config).unwrap();
+    let rehearsal = Node::start(serve.arg("--config").arg(fixture.path("rehearsal.toml")));
+    assert_ne!(rehearsal.run("webhook test 1").code, 0);
+    assert!(endpoint.deliveries().is_empty());
     let restored = fixture.restore("new", &["--height", &target]);
     assert!(
         restored.code == 0 && restored.stderr.contains("undone: adding webhook 3"),

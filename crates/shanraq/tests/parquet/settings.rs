@@ -72,7 +72,7 @@ fn up_exports_every_shard_and_a_test_restore_exports_nothing() {
 
     fs::create_dir(path("rehearsal")).unwrap();
     fs::write(path("node.toml"), table(&path("rehearsal"))).unwrap();
-    fs::write(path("data").join(backup::archiving::TEST_RESTORE_MARKER), "").unwrap();
+    fs::write(path("data").join(node::TEST_RESTORE_MARKER), "").unwrap();
     let node = Node::start(&mut command(
         "serve --json --listen 127.0.0.1:0 --dir data --config node.toml",
     ));

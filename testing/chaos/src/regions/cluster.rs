@@ -172,6 +172,10 @@ impl RegionCluster {
         });
         let timeline = timeline.await?;
         self.run(&format!(
+            "backup bundle {} --key-file secrets/ledger-keys",
+            from.replace("--from", "--to")
+        ))?;
+        self.run(&format!(
             "backup verify {from} --key-file secrets/ledger-keys --timeline {timeline}"
         ))
         .map(drop)

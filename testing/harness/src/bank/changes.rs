@@ -36,9 +36,11 @@ impl Bank {
 
     pub fn change_privacy(&mut self) {
         let customer = self.former_customer();
-        self.place_legal_hold("brief", customer.account);
+        // A restore to the next mark keeps this hold, and with it its name.
+        let name = format!("brief{}", self.id_beside(1));
+        self.place_legal_hold(&name, customer.account);
         self.mark();
-        self.change("POST", "/v1/legal-holds/end", &json!({ "name": "brief" }));
+        self.change("POST", "/v1/legal-holds/end", &json!({ "name": name }));
         self.erase(customer.account, false);
         self.mark();
         self.post(

@@ -2,11 +2,12 @@
 
 use crate::output;
 use anyhow::{Context, Result, anyhow, bail};
-use archive::{Chain, KeyShares, RecoveryBundle, RecoveryKey, Store};
+use archive::{ArchiveLocation, Chain, KeyShares, RecoveryBundle, RecoveryKey, Store, ledger_name};
 use backup::archive_store::StoreArgs;
 use backup::archive_timeline::non_empty_timelines;
 use backup::restore_target::read_keys;
 use clap::Args;
+use node::Node;
 use serde_json::json;
 use server::offline_audit::{OfflineCommand, record_in_archive};
 use std::path::{Path, PathBuf};
@@ -57,16 +58,33 @@ pub struct UnpackArgs {
     out: PathBuf,
 }
 
+/// The keys are stored unwrapped, so that a recovery does not depend on the key provider.
+fn bundle_of(keys: &KeyRing) -> RecoveryBundle {
+    RecoveryBundle::from([(
+        KEY_FILE_NAME.to_owned(),
+        keys.to_plain_file().to_text().into_bytes(),
+    )])
+}
+
+/// Stores a bundle of a running node's keys, unless its archive has one. Returns the new bundle's recovery key.
+pub fn create_first(location: &ArchiveLocation, node: &Node) -> Result<Option<String>> {
+    let (store, ledger) = (Store::open(location)?, ledger_name(&*node.journal_reader())?);
+    if store.newest_bundle_time_ms(&ledger)?.is_some() {
+        return Ok(None);
+    }
+    let recovery_key = RecoveryKey::generate();
+    store.upload_bundle(&ledger, &recovery_key, &bundle_of(node.keys()), node.keys())?;
+    Ok(recovery_key.split(1, 1).pop())
+}
+
 pub fn create(args: &CreateBundleArgs, store_args: &StoreArgs, json: bool) -> Result<()> {
     let threshold = args.threshold.unwrap_or(args.shares);
     if threshold > args.shares {
         bail!("--threshold: {threshold} exceeds --shares {}", args.shares);
     }
     let keys = read_keys(&args.key_file)?;
-    // The keys are stored unwrapped, so that a recovery does not depend on the key provider.
-    let key_file = keys.to_plain_file().to_text().into_bytes();
     let mut collector = FileCollector {
-        bundle: RecoveryBundle::from([(KEY_FILE_NAME.to_owned(), key_file)]),
+        bundle: bundle_of(&keys),
         ..FileCollector::default()
     };
     if let Some(directory) = &args.include {

@@ -82,8 +82,8 @@ fn verify_shard(store: &Arc<Store>, timeline: &Timeline, keys: &KeyRing) -> Resu
             "ARC-0009: the recovery bundle {object} is damaged or missing; run `shanraq backup bundle` again"
         ));
     } else if bundle.created_at.is_none() && store.shard().0 == 0 {
-        eprintln!(
-            "warning: this archive has no recovery bundle, so a restore needs the key file; run `shanraq backup bundle`"
+        problems.push(
+            "ARC-0008: this archive has no recovery bundle, so it is lost with the key file; run `shanraq backup bundle`".to_owned(),
         );
     } else if bundle.created_at.is_some() && !bundle.missing_keys.is_empty() {
         eprintln!(

@@ -49,7 +49,6 @@ pub fn run(args: &ClusterRestoreArgs) -> Result<()> {
         ledger: args.ledger.as_deref(),
         timeline: args.timeline.as_deref(),
         discarded: args.discarded.as_deref(),
-        await_replay: false,
         leave_out: &args.leave_out.leave_out,
     };
     cluster_restore::run(&options, &|output| print!("{output}"))

@@ -67,7 +67,7 @@ pub struct RestoreArgs {
     /// replay`. Without `--to`, only this file is written.
     #[arg(long, alias = "left-out", value_name = "FILE")]
     discarded: Option<PathBuf>,
-    /// Suspend holds and scheduled transfers as `--discarded` does, and print the command that writes its file.
+    /// Has no effect, because holds and scheduled transfers always wait for the replay.
     #[arg(long, requires = "to", conflicts_with = "discarded")]
     await_replay: bool,
     #[command(flatten)]
@@ -75,7 +75,7 @@ pub struct RestoreArgs {
     /// Only show what the restore would keep and undo.
     #[arg(long, conflicts_with = "serve")]
     dry_run: bool,
-    /// A test restore: write nothing to the archive. A node refuses to archive a directory that was restored this way.
+    /// A test restore: write nothing to the archive. The node of a directory that was restored this way sends nothing outside.
     #[arg(long, requires = "to")]
     test: bool,
     /// Use no base backup: decode every block, and let the restored directory's node replay them all.
@@ -171,7 +171,6 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         discarded: args.discarded.as_deref(),
         leave_out: &args.leave_out.leave_out,
         separate_shards: args.separate_shards,
-        await_replay: args.await_replay,
         dry_run: args.dry_run,
         test: args.test,
         full_replay: args.full_replay,
@@ -233,6 +232,9 @@ fn remaining_steps(options: &RestoreOptions<'_>, outcome: &RestoreReport) -> Vec
             "delete from the list what must not be booked, and replay it: `shanraq transfer replay {}`",
             quoted(&file.to_string_lossy())
         ));
+    }
+    if options.discarded.is_none() && outcome.plan.waiting > 0 {
+        steps.push("write the replay list as the note above says, and replay it; or give it up: `shanraq transfer replay --waive`".to_owned());
     }
     if outcome.plan.has_privacy() {
         steps.push("let erasures destroy keys again: `shanraq privacy adopt`".to_owned());

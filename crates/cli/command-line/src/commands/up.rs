@@ -40,7 +40,7 @@ pub struct UpArgs {
     /// A currency of the empty ledger, such as EUR. Can be repeated. It applies only on the first run.
     #[arg(long, value_name = "CODE", requires = "empty", value_parser = options::parse_currency)]
     currency: Vec<payments::IsoCurrency>,
-    /// Back up continuously to this directory. Pass it on every start.
+    /// Back up continuously to this directory. Pass it on every start. The first one prints the recovery key.
     #[arg(long, value_name = "DIRECTORY")]
     archive: Option<PathBuf>,
     /// Export history to this directory every 10 seconds, as unencrypted Parquet files. Pass it on every start.
@@ -155,6 +155,7 @@ pub fn run(args: &UpArgs) -> Result<bool> {
         true => None,
         false => SetupLink::issue(&config, server.node(), address)?,
     };
+    let node = server.node().clone();
     let (stop, stopped) = oneshot::channel::<()>();
     let stopped = async move { drop(stopped.await) };
     let server_thread = std::thread::spawn(move || server.serve(listeners, stopped));
@@ -171,16 +172,28 @@ pub fn run(args: &UpArgs) -> Result<bool> {
     if !state.has_files {
         options::describe_ledgers(address, &args.currency).context("--currency")?;
     }
-    let result = match run_demo(demo, directory, address) {
+    let mut result = match run_demo(demo, directory, address) {
         // After a setup in the browser, the command line has no key with which to read the trial balance.
         Err(_) if needs_login && !args.once && demo != DemoImport::ThisRun => DemoResult {
             demo,
             imports: Vec::new(),
             trial_balances: Vec::new(),
             is_readable: false,
+            recovery_key: None,
         },
         result => result?,
     };
+    // Nothing that can fail comes between this and the output, which is the key's only copy.
+    match config
+        .archive
+        .as_ref()
+        .map(|it| super::backup_bundle::create_first(&it.place, &node))
+    {
+        Some(Ok(key)) => result.recovery_key = key,
+        Some(Err(error)) => eprintln!("warning: cannot check or create the recovery bundle: {error:#}"),
+        None => {}
+    }
+    drop(node);
     if !args.once {
         wait_for_stop(|| announce(&result, address, directory, link.as_ref(), args.json))?;
     } else if !args.json {
@@ -247,6 +260,8 @@ struct DemoResult {
     trial_balances: Vec<wire::v1::TrialBalanceReply>,
     /// Whether the trial balances could be read.
     is_readable: bool,
+    /// Set if this run has created the archive's first recovery bundle.
+    recovery_key: Option<String>,
 }
 
 /// Imports the demo files if appropriate, over the same socket as any client, and fetches the trial balance.
@@ -290,6 +305,7 @@ fn run_demo(demo: DemoImport, directory: &Path, address: SocketAddr) -> Result<D
         imports,
         trial_balances: trial_balances(&mut ledger.into_remote(), None)?,
         is_readable: true,
+        recovery_key: None,
     })
 }
 
@@ -346,6 +362,11 @@ impl DemoResult {
         println!("REST    http://{address}/v1   (OpenAPI: http://{address}/openapi.json)");
         println!("gRPC    {address}   (shanraq.v1.Ledger)");
         println!("health  http://{address}/healthz   /readyz   /metrics");
+        if let Some(key) = &self.recovery_key {
+            println!(
+                "\nWrite down the recovery key, which is shown only now. If this disk is lost, the archive needs it:\n  {key}"
+            );
+        }
     }
 
     fn to_json(&self, address: SocketAddr) -> Value {
@@ -357,6 +378,7 @@ impl DemoResult {
                 DemoImport::EarlierRun => "booked_before",
                 DemoImport::Skipped | DemoImport::Declined => "not_booked",
             },
+            "recovery_key": self.recovery_key,
             "imports": self.imports.iter().map(Summary::to_json).collect::<Vec<_>>(),
             "balanced": self.is_readable.then(|| self.is_balanced()),
             "trial_balance": self.trial_balances.iter().map(trial_balance_to_json).collect::<Vec<_>>(),

@@ -15,17 +15,14 @@ use self::metrics::ArchiveMetrics;
 pub use self::succession::reclaim;
 pub use self::uploading::is_confirmed_writer;
 use crate::settings::BackupSettings;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use archive::{ArchiveError, ArchiveLocation, BaseBackup, Store, Timeline};
 use ledger::{Height, TimestampNs};
-use node::{Clock as _, ClusterView, Node};
+use node::{Clock as _, ClusterView, Node, TEST_RESTORE_MARKER};
 use runtime::tasks::{TaskRunner, lock};
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, Weak, mpsc};
-
-/// `restore --test` leaves this file in the data directory.
-pub const TEST_RESTORE_MARKER: &str = "test-restore";
 
 /// Archives what a node writes, for as long as it is the writer.
 #[derive(Clone)]
@@ -139,6 +136,23 @@ impl Archiving {
             bundle_missing_keys: self.shared.metrics.most_missing_keys(),
             base_backups: lock(&self.shared.base_backups).clone(),
         }
+    }
+
+    /// Call this after the last upload. Fails if that has left blocks unarchived.
+    pub fn require_caught_up(&self) -> Result<()> {
+        let node = &self.shared.node;
+        let (archived, head) = (
+            self.shared.metrics.uploaded_height.load(Relaxed),
+            node.journal_reader().head().0,
+        );
+        ensure!(
+            archived >= head || !node.problems().has(&node::problems::ARCHIVE_FAILING),
+            "the archive may lack blocks {} to {head} of shard {}, so a restore would lose them. Keep the data directory, repair the \
+             archive, and then start the node again or run `shanraq backup create`",
+            archived + 1,
+            node.shard()
+        );
+        Ok(())
     }
 
     /// Lets the last upload record that the archive is complete up to now.

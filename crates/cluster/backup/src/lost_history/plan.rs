@@ -318,13 +318,17 @@ impl Plan {
             }
         }
         let latest = self.state.controls.privacy().clone();
-        for (name, _) in before
+        let released = before
             .holds()
-            .filter(|(name, _)| latest.holds().all(|(it, _)| it != *name))
-        {
-            self.warnings.push(format!(
-                "the legal hold {name:?} was released in the lost history, and stays released"
-            ));
+            .filter(|(name, _)| latest.holds().all(|(it, _)| it != *name));
+        // A salvage reaches a ledger in which people may have placed or released holds since.
+        for (name, (_, hold)) in released.filter(|_| loss.cause != GapCause::Salvage) {
+            if self.keeps(format!("{LEGAL_HOLD_PREFIX}{name}")) {
+                let (name, hold) = (name.clone(), hold.clone());
+                self.push_privacy_change(|stamp| {
+                    PrivacyChange::Action(stamp, PrivacyAction::PlaceHold { name, hold })
+                });
+            }
         }
         for (name, _) in latest.holds().filter(|hold| before.holds().all(|it| it != *hold)) {
             if !self.keeps(format!("{LEGAL_HOLD_PREFIX}{name}")) {

@@ -2,8 +2,10 @@
 //!
 //! A restore undoes grants, because an intruder's changes may be the reason for it. It does not undo
 //! revocations. The exceptions are later administrators and approvers, who are added if too few would be left otherwise.
+//!
+//! An attribute or an issuer's setting can grant as well as revoke. If one has changed, its user is disabled or its issuer removed.
 
-use access_state::{Access, Actor, Change, ChangeResult, Command, ISSUER_SETTING_PREFIX};
+use access_state::{Access, Actor, Change, ChangeResult, Command, ISSUER_SETTING_PREFIX, PROBE};
 use ledger::TimestampNs;
 use std::collections::BTreeSet;
 
@@ -56,20 +58,21 @@ pub fn revocations(
     let author = restored
         .actors()
         .find(|user| restored.requires_authentication() && is_active_administrator(user));
-    let Some(author) = author else {
+    if !latest.requires_authentication() {
         return Ok(Revocations {
-            warnings,
             undone: undone_grants(restored, latest, now),
             ..Revocations::default()
         });
-    };
+    }
     let changes_with = |grants: LaterGrants| {
         let mut changes = [options.first_changes.clone(), setting_changes(restored, latest)].concat();
         // The author goes last, because they may lose the right to make further changes.
-        let others = latest.actors().filter(|user| user.name != author.name);
-        for user in others.chain(latest.actor_by_name(&author.name)) {
+        let is_author = |user: &&std::sync::Arc<Actor>| author.is_some_and(|it| it.name == user.name);
+        let (authors, others): (Vec<_>, Vec<_>) = latest.actors().partition(is_author);
+        for user in others.into_iter().chain(authors) {
             let keeps_later_grants = grants.administrators && is_active_administrator(user)
-                || grants.approvers && can_approve(user);
+                || grants.approvers && can_approve(user)
+                || author.is_none() && user.name == PROBE;
             changes.extend(
                 UserChanges {
                     restored,
@@ -86,7 +89,7 @@ pub fn revocations(
         let mut changes = changes_with(grants);
         changes.retain(|it| restriction_name(it).is_none_or(|name| !options.left_out.contains(&name)));
         let command = Command {
-            actor: author.number,
+            actor: author.map_or(0, |it| it.number),
             changes,
         };
         let mut result = restored.clone();
@@ -103,7 +106,7 @@ pub fn revocations(
         approvers: false,
     };
     let restrictions = changes_with(grants).iter().filter_map(restriction_name).collect();
-    grants.administrators = attempt(grants).is_err();
+    grants.administrators = author.is_none() || attempt(grants).is_err();
     grants.approvers = lacks_approvers(&attempt(grants)?.1);
     let (command, result) = attempt(grants)?;
     warnings.extend(grants.administrators.then(|| ADMINISTRATORS_ADDED.to_owned()));
@@ -186,20 +189,16 @@ fn is_active_administrator(user: &Actor) -> bool {
     user.is_administrator() && !user.is_disabled
 }
 
-/// Changes that may grant as well as revoke, and are therefore left for manual review.
+/// The users and issuers that wait for a review.
 fn review_warnings(restored: &Access, latest: &Access) -> Vec<String> {
     let mut warnings = Vec::new();
-    if latest.requires_authentication() && !restored.requires_authentication() {
-        warnings.push("authentication was enabled later, so the restored ledger admits everybody until `shanraq access init`".to_owned());
-    }
-
     for (name, earlier) in restored.settings_with_prefix(ISSUER_SETTING_PREFIX) {
         if latest
             .setting(&format!("{ISSUER_SETTING_PREFIX}{name}"))
             .is_some_and(|later| later != earlier)
         {
             warnings.push(format!(
-                "the issuer {name:?} was changed later, and the restored ledger has its earlier settings"
+                "the issuer {name:?} was changed later, so it is removed; add it again with the right settings"
             ));
         }
     }
@@ -209,7 +208,7 @@ fn review_warnings(restored: &Access, latest: &Access) -> Vec<String> {
             .is_some_and(|later| later.attributes != user.attributes)
         {
             warnings.push(format!(
-                "the attributes of {} were changed later, and the restored ledger has the earlier ones",
+                "the attributes of {} were changed later; review them, and enable the user if the restore has disabled it",
                 user.name
             ));
         }
@@ -217,13 +216,13 @@ fn review_warnings(restored: &Access, latest: &Access) -> Vec<String> {
     warnings
 }
 
-/// Removes the issuers that were removed. All other settings are markers that prevent replay or takeover, so
+/// Removes the issuers that were removed or changed. All other settings are markers that prevent replay or takeover, so
 /// the latest ones are kept.
 fn setting_changes(restored: &Access, latest: &Access) -> Vec<Change> {
     let issuers = restored
         .settings_with_prefix("")
         .filter(|(name, _)| name.starts_with(ISSUER_SETTING_PREFIX));
-    let removed = issuers.filter(|(name, _)| latest.setting(name).is_none());
+    let removed = issuers.filter(|(name, value)| latest.setting(name) != Some(value));
     let removed = removed.map(|(name, _)| Change::Set {
         name: name.to_owned(),
         value: None,
@@ -272,6 +271,7 @@ impl UserChanges<'_> {
                 false => Vec::new(),
             };
         };
+        let has_other_attributes = restored_user.attributes != attributes;
         let mut changes = self.revoked_keys(restored_user, now);
         for (kind, credential) in &restored_user.credentials {
             if self.user.credentials.get(kind) != Some(credential) {
@@ -282,7 +282,7 @@ impl UserChanges<'_> {
             true => (roles, false),
             false => (
                 &restored_user.roles & &roles,
-                restored_user.is_disabled || is_disabled,
+                restored_user.is_disabled || is_disabled || has_other_attributes,
             ),
         };
         if self.keeps_later_grants && restored_user.is_disabled {
@@ -291,6 +291,15 @@ impl UserChanges<'_> {
         }
         if self.keeps_later_grants {
             changes.extend(self.later_grants(Some(restored_user)));
+        }
+        if self.keeps_later_grants && has_other_attributes {
+            changes.push(Change::ChangeActor {
+                name,
+                revision: None,
+                roles: None,
+                attributes: Some(attributes),
+                is_disabled: None,
+            });
         }
         if (&roles, is_disabled) != (&restored_user.roles, restored_user.is_disabled) {
             changes.push(self.set_roles(roles, is_disabled));
@@ -495,11 +504,7 @@ mod tests {
             .collect();
         assert_eq!(credentials, [("password", "new")]);
         assert!(access.actor_by_name("bob").unwrap().is_disabled && access.actor_by_name("eve").is_none());
-        let issuers: Vec<_> = access
-            .settings_with_prefix(ISSUER_SETTING_PREFIX)
-            .map(|(name, value)| (name, &**value))
-            .collect();
-        assert_eq!(issuers, [("changed", "a")]);
+        assert_eq!(access.settings_with_prefix(ISSUER_SETTING_PREFIX).count(), 0);
         assert!(
             warnings.len() == 1 && warnings[0].contains("\"changed\""),
             "{warnings:?}"
@@ -527,17 +532,37 @@ mod tests {
     }
 
     #[test]
-    fn an_unchanged_or_unauthenticated_ledger_gets_no_command() {
-        assert!(
-            revocations(&bank_access(), &bank_access(), &Default::default(), NOW)
-                .unwrap()
-                .command
-                .is_none()
+    fn an_unchanged_ledger_gets_no_command() {
+        for access in [bank_access(), Access::default()] {
+            let revocations = revocations(&access, &access, &Default::default(), NOW).unwrap();
+            assert!(revocations.command.is_none());
+        }
+    }
+
+    #[test]
+    fn a_restore_to_before_the_first_administrator_keeps_authentication() {
+        let (access, _) = apply_revocations(&Access::default(), &bank_access());
+        assert!(access.requires_authentication());
+        assert_eq!(key_ids(&access), ["root-1"]);
+        assert!(access.actor_by_name(PROBE).is_some() && access.actor_by_name("ann").is_none());
+    }
+
+    #[test]
+    fn changed_attributes_disable_a_user_but_not_the_last_administrator() {
+        let to_south = |name: &str| Change::ChangeActor {
+            name: name.to_owned(),
+            revision: None,
+            roles: None,
+            attributes: Some([("branch".to_owned(), "south".to_owned())].into()),
+            is_disabled: None,
+        };
+        let latest = with_changes(&bank_access(), 1, vec![to_south("bob"), to_south("root")]);
+        let (access, _) = apply_revocations(&bank_access(), &latest);
+        let [ann, bob, root] = ["ann", "bob", "root"].map(|name| access.actor_by_name(name).unwrap());
+        assert_eq!(
+            [ann.is_disabled, bob.is_disabled, root.is_disabled],
+            [false, true, false]
         );
-        let unauthenticated =
-            revocations(&Access::default(), &bank_access(), &Default::default(), NOW).unwrap();
-        assert!(
-            unauthenticated.command.is_none() && unauthenticated.warnings[0].contains("admits everybody")
-        );
+        assert_eq!(root.attributes["branch"], "south");
     }
 }

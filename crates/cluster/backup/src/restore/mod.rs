@@ -11,7 +11,6 @@ pub use point::RestorePoint;
 
 use crate::archive_store::StoreArgs;
 use crate::archive_timeline::TimelineArgs;
-use crate::archiving::TEST_RESTORE_MARKER;
 use crate::copying::{Cut, copy_blocks, copy_without_decoding, required_bytes};
 use crate::lost_history::{Governance, ListSource, ListWriter, Loss, Plan, read_timelines};
 use crate::notice::{Notice, Notify};
@@ -25,7 +24,7 @@ use archive::{ArchiveError, Archiver, Chain, Store};
 use controls_state::recovery::GapCause;
 use journal::{BlockReader, Entry, Head};
 use ledger::Height;
-use node::{MetadataCipher, SystemClock};
+use node::{MetadataCipher, SystemClock, TEST_RESTORE_MARKER};
 use runtime::causes::format_chain;
 use std::num::NonZeroU8;
 use std::path::Path;
@@ -52,8 +51,6 @@ pub struct RestoreOptions<'a> {
     pub durability: &'a DurabilityArgs,
     /// The new file for the replay list of everything after the target.
     pub discarded: Option<&'a Path>,
-    /// Suspends what `discarded` would, for a list that is written later.
-    pub await_replay: bool,
     /// The names of the restrictions not to carry over.
     pub leave_out: &'a [String],
     /// Writes nothing.
@@ -134,6 +131,9 @@ pub fn run(options: &RestoreOptions<'_>, notify: Notify<'_>) -> Result<RestoreRe
         .as_deref()
         .map(|it| copy_ledger(options, it, &parts, &keys, at_cut, notify))
         .transpose()?;
+    if copy.is_some() && !options.test {
+        succession::require_stopped_source(&parts, notify)?;
+    }
     let planned = plan_loss(options, &parts, &keys, copy.as_ref().map(|it| &it.governance))?;
     let plan = &planned.plan;
     let mut timeline = None;
@@ -172,7 +172,7 @@ pub fn run(options: &RestoreOptions<'_>, notify: Notify<'_>) -> Result<RestoreRe
     if !options.is_list_only() {
         plan.describe().into_iter().map(Notice::Progress).for_each(notify);
     }
-    if options.await_replay {
+    if options.discarded.is_none() && (options.until != RestorePoint::End || plan.waiting > 0) {
         notify(Notice::Progress(options.list_instructions(&parts[0].0)));
     }
     let file = options.discarded.filter(|_| !options.dry_run);
@@ -184,9 +184,6 @@ pub fn run(options: &RestoreOptions<'_>, notify: Notify<'_>) -> Result<RestoreRe
     }
     for damage in parts.iter().flat_map(|(chain, _)| chain.damage()) {
         notify(Notice::Warning(damage.to_string()));
-    }
-    if timeline.is_some() {
-        succession::warn_if_source_grows(&parts, notify);
     }
     let blocks_after_cut = |(chain, cut): &(Chain, Cut)| chain.head().0.saturating_sub(cut.height.0);
     Ok(RestoreReport {
@@ -330,7 +327,7 @@ fn plan_loss(
         cause: GapCause::Restore,
         tails,
         leave_out: options.leave_out.to_vec(),
-        has_list: options.discarded.is_some() || options.await_replay,
+        has_list: true,
     };
     let surviving = loss.surviving();
     loss.tails.retain(|it| !it.is_settled_in(&surviving));

@@ -1,9 +1,9 @@
-//! Lets a restored ledger replace its source, and warns if the source is still in use.
+//! Lets a restored ledger replace its source, unless the source is still in use.
 
 use super::PlannedLoss;
 use crate::copying::Cut;
 use crate::notice::{Notice, Notify};
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use archive::{Chain, LedgerCopy, RestoreRecord, Timeline};
 use journal::BlockReader;
 use ledger::Height;
@@ -47,24 +47,33 @@ pub(super) fn record(
     Ok(copy.timeline)
 }
 
-pub(super) fn warn_if_source_grows(parts: &[(Chain, Cut)], notify: Notify<'_>) {
-    let has_grown = |(chain, _): &(Chain, Cut)| {
+/// Fails if the source has archived another block since the restore began. A node that runs but books nothing is only reported.
+pub(super) fn require_stopped_source(parts: &[(Chain, Cut)], notify: Notify<'_>) -> Result<()> {
+    let mut is_running = false;
+    for (chain, _) in parts {
         let before = chain.extent();
         // A node that stops records that its archive is complete.
-        let unsettled = before
-            .last_readable
-            .filter(|end| before.completeness.is_none_or(|it| it.height < end.height));
+        let unsettled = before.last_readable.filter(|end| {
+            before
+                .completeness
+                .is_none_or(|it| it.height < end.height || it.until < end.timestamp)
+        });
         let age_ns = unsettled.map_or(u64::MAX, |end| {
             SystemClock::wall_clock_now().0.abs_diff(end.timestamp.0)
         });
         std::thread::sleep(Duration::from_nanos(NEXT_UPLOAD_NS.saturating_sub(age_ns)));
-        chain
-            .store()
-            .extent(chain.timeline())
-            .is_ok_and(|now| now.height > before.height || now.completeness != before.completeness)
-    };
-    if parts.iter().any(has_grown) {
-        notify(Notice::Warning("the source is still growing: one of its nodes is running. The restored ledger lacks whatever it \
- books or restricts from now on, so stop it and restore again".to_owned()));
+        let now = chain.store().extent(chain.timeline()).context("--from")?;
+        ensure!(
+            now.height <= before.height,
+            "--from: the ledger is still growing, and the restored one would lack what it books from now on. Stop its nodes and run \
+             this command again, or add --test for a rehearsal"
+        );
+        is_running |= now.completeness != before.completeness;
     }
+    if is_running {
+        notify(Notice::Warning(
+            "a node of the source is still running; stop it before a client reaches it".to_owned(),
+        ));
+    }
+    Ok(())
 }

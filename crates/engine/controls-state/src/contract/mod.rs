@@ -85,7 +85,7 @@ impl Carrier {
             Self::Periods => {
                 "A close stays, with its chart, settings and rates; later changes of those are undone"
             }
-            Self::Privacy => "The newest state stays",
+            Self::Privacy => "The newest state stays, and so does a legal hold that was released",
             Self::Webhooks => "Removals, edits and new secrets stay; additions are undone",
             Self::Durability => "The higher durability stays",
         }

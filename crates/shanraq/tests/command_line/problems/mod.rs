@@ -1,6 +1,7 @@
 //! Tests that a node knows when it must not write, and says what is wrong.
 
 mod clocks;
+mod disks;
 mod rescue;
 mod succession;
 mod views;

@@ -56,3 +56,25 @@ fn a_directory_whose_copy_has_written_stops_once_it_reaches_the_archive() {
     scene.reclaim();
     eventually(|| scene.node.try_pay(7..8).is_some());
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_restore_is_refused_until_its_source_stops_growing() {
+    let mut scene = Scene::start("");
+    let booked = std::thread::scope(|scope| {
+        let restore = scope.spawn(|| {
+            eventually(|| scene.node.credited_total().len() > 3);
+            scene.files.wait_for_archive(&scene.node);
+            scene
+                .files
+                .restore("restored", &[])
+                .assert_fails(1, &["still growing", "--test"]);
+        });
+        let ids = (5..u32::MAX).take_while(|_| !restore.is_finished());
+        ids.map(|id| scene.node.pay(id..id + 1).len()).sum::<usize>() + 4
+    });
+    scene.files.wait_for_archive(&scene.node);
+    scene.node.kill();
+    scene.files.restore("restored", &[]).json();
+    assert_eq!(scene.files.verified_balance("restored"), booked as u64 * 5);
+}

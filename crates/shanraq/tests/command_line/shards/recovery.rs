@@ -51,6 +51,16 @@ fn every_copy_has_all_shards_and_a_missing_shard_is_named() {
     let verify = |directory| run(&format!("verify --dir {}", file(directory)));
     let verify_archive =
         || fixture.run_backup(&["verify", "--from", &fixture.url(), "--key-file", &file("keys")]);
+    verify_archive().assert_fails(2, &["ARC-0008"]);
+    let bundle = [
+        "bundle",
+        "--json",
+        "--to",
+        &fixture.url(),
+        "--key-file",
+        &file("keys"),
+    ];
+    fixture.run_backup(&bundle).json();
     assert_eq!(
         [verify("latest").code, verify("copy").code, verify_archive().code],
         [0; 3]

@@ -31,7 +31,6 @@ impl Procedures for SharedProcedures {
             ledger: point.ledger.as_deref(),
             timeline: point.timeline.as_deref(),
             // A file would be lost with the job's pod.
-            await_replay: true,
             ..ClusterRestoreOptions::to_end(target)
         };
         cluster_restore::run(&options, &|_| ()).map_err(refused)?;

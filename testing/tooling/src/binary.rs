@@ -40,7 +40,12 @@ pub fn isolated(program: impl AsRef<OsStr>) -> Command {
     });
     let mut command = Command::new(program);
     command.env("HOME", &*HOME);
-    for name in ["XDG_CONFIG_HOME", "SHANRAQ_ADDRESS", "SHANRAQ_KEY_FILE"] {
+    for name in [
+        "XDG_CONFIG_HOME",
+        "SHANRAQ_ADDRESS",
+        "SHANRAQ_KEY_FILE",
+        "SHANRAQ_ALLOW_PLAINTEXT",
+    ] {
         command.env_remove(name);
     }
     command

@@ -62,6 +62,7 @@ impl Cluster {
     pub fn as_administrator(&self) -> Command {
         let mut command = crate::binary::isolated(&self.program);
         command.env("SHANRAQ_KEY_FILE", self.key_file());
+        command.env("SHANRAQ_ALLOW_PLAINTEXT", "1");
         command
     }
 

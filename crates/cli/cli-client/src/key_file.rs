@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 
 /// The environment variable that overrides the default path.
 const KEY_FILE_VARIABLE: &str = "SHANRAQ_KEY_FILE";
+/// A cluster without TLS has an administrator too, whom the commands could not reach otherwise.
+const PLAINTEXT_VARIABLE: &str = "SHANRAQ_ALLOW_PLAINTEXT";
 
 /// The address of a node that nobody has configured.
 pub const DEFAULT_ADDRESS: &str = "127.0.0.1:7400";
@@ -141,8 +143,8 @@ pub fn write_private(path: &Path, text: &str) -> Result<()> {
         .with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// Returns the credential for a server: the stored key, if it was saved for that server. The key is never sent in
-/// plaintext beyond loopback.
+/// Returns the credential for a server: the stored key, if it was saved for that server. It is sent in
+/// plaintext beyond loopback only if [`PLAINTEXT_VARIABLE`] allows that.
 pub fn token_for(url: &str, tls: &Tls) -> Result<Token> {
     let path = path()?;
     let Ok(metadata) = fs::metadata(&path) else {
@@ -166,8 +168,10 @@ pub fn token_for(url: &str, tls: &Tls) -> Result<Token> {
             path.display()
         );
     }
-    if !is_private_connection(url, tls) {
-        eprintln!("not sending the key to {url} in plaintext; use https:// with --ca-file");
+    if !is_private_connection(url, tls) && std::env::var_os(PLAINTEXT_VARIABLE).is_none_or(|it| it != "1") {
+        eprintln!(
+            "not sending the key to {url} in plaintext; use https:// with --ca-file, or set {PLAINTEXT_VARIABLE}=1"
+        );
         return Ok(Token::None);
     }
     Ok(Token::Key(Secret::from_file(&path)?))

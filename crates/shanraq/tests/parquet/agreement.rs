@@ -114,7 +114,8 @@ fn assert_agreement(environment: &mut Environment, postgres: &Fixture) {
         let counts =
             transfers.flat_map(|it| ["rows", "unexported_rows"].map(|name| it[name].as_u64().unwrap()));
         assert_eq!(counts.sum::<u64>(), sql_rows);
-        let script = "rm -rf partial; cp -a history partial; rm -rf partial/*/shard=1 partial/_*/*/shard=1";
+        let script =
+            "rm -rf partial; cp -a history partial; rm -r partial/*/shard=1 partial/_manifest/*/shard=1";
         let mut shell = std::process::Command::new("sh");
         harness::binary::run_checked(shell.args(["-ec", script]).current_dir(environment.path("")));
         let partial = environment.run_offline("node parquet verify --from partial");

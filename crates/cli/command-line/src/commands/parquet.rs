@@ -87,13 +87,16 @@ pub fn run(args: &ParquetArgs) -> Result<bool> {
     shards.extend(own_shards.keys());
     let (mut tables, mut problems) = (Vec::new(), Vec::new());
     note_problem(check_layout(&dataset).map_err(Into::into), &mut problems)?;
-    problems.extend(expected_shards(&dataset)?.difference(&shards).map(|shard| {
-        let object = format!("shard={shard}");
-        let problem = "has no files. If it has no accounts yet, show that with --dir or --config".to_owned();
-        ExportError::Invalid { object, problem }.to_string()
-    }));
+    let expected = expected_shards(&dataset)?;
+    shards.extend(&expected);
     for shard in shards {
-        let result = verify_shard(&dataset, shard, own_shards.get(&shard), has_all_shards);
+        let result = verify_shard(
+            &dataset,
+            shard,
+            own_shards.get(&shard),
+            has_all_shards,
+            expected.contains(&shard),
+        );
         let reports = note_problem(result, &mut problems)?.unwrap_or_default();
         problems.extend(
             reports
@@ -148,9 +151,14 @@ fn verify_shard(
     shard: u32,
     config: Option<&Config>,
     has_all_shards: bool,
+    is_expected: bool,
 ) -> Result<Vec<TableReport>> {
     let manifest = ShardManifest::read(dataset, shard)?;
     match config {
+        None if manifest.is_empty() && is_expected && !has_all_shards => Err(ExportError::Invalid {
+            object: format!("shard={shard}"),
+            problem: "has no files. If it has no accounts yet, show that with --dir or --config".to_owned(),
+        })?,
         None if manifest.is_empty() => return Ok(Vec::new()),
         None if has_all_shards => Err(ExportError::Invalid {
             object: format!("shard={shard}"),

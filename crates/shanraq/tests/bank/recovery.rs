@@ -226,6 +226,7 @@ fn a_node_refuses_a_shortened_journal_until_the_loss_is_accepted() {
         run(&accept).assert_fails(1, &["no loss to accept"]);
         std::fs::remove_dir_all(&journal).unwrap();
         std::fs::rename(&older, &journal).unwrap();
+        std::fs::remove_file(data.join("was-archived")).unwrap();
         run("serve --dir data --listen 127.0.0.1:0").assert_fails(1, &["NOD-0028", "journal-head"]);
         std::fs::rename(&head_file, &older).unwrap();
         run("serve --config node.toml --dir data --listen 127.0.0.1:0")

@@ -102,6 +102,7 @@ fn a_ledger_that_diverged_from_its_archive_fails_the_drill() {
     fixture.wait_for_archive(&node);
     drop(node);
     copy_directory(&fixture.path("data"), &fixture.path("earlier"));
+    std::fs::remove_file(fixture.path("earlier/was-archived")).unwrap();
     let node = fixture.serve("data");
     node.run_ok("account create --id 2 --ledger 1 --code 1");
     fixture.wait_for_archive(&node);

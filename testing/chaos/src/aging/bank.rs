@@ -153,6 +153,9 @@ impl Bank {
     /// `$ADDRESS` in them stands for the address of the node.
     pub fn serve_command(&self, directory: &str, tables: &str) -> Command {
         let config = self.path(&format!("{directory}.toml"));
+        if !tables.contains("[archive]") {
+            let _ = fs::remove_file(self.path(directory).join("was-archived"));
+        }
         let address = harness::etcd::free_address().to_string();
         let tables = tables.replace("$ADDRESS", &address);
         fs::write(&config, format!("{}{tables}", self.settings)).expect("the configuration is written");

@@ -195,6 +195,18 @@ async fn check_restore(
     node.verify()?;
     node.spawn()?;
     node.wait_until_ready()?;
+    // The holds that ended after the target wait for a replay until it is given up.
+    let address = node.address.to_string();
+    eventually("the waiver", async || {
+        capture(tooling::binary::isolated(binary).args([
+            "transfer",
+            "replay",
+            "--waive",
+            "--address",
+            &address,
+        ]))
+    })
+    .await?;
     let count = checker::check(std::slice::from_ref(&node.address), None, history, time).await?;
     node.terminate()?;
     node.verify()?;

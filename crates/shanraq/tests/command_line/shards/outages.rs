@@ -26,6 +26,8 @@ fn other_shards_work_while_one_is_down_and_a_rolled_back_shard_stops() {
         // The archive would keep the old copy from starting. Without it, only the other shards can notice the rollback.
         if directory != "old" {
             config += &format!("[archive]\nurl = {:?}\n", fixture.url());
+        } else {
+            let _ = fs::remove_file(fixture.path(directory).join("was-archived"));
         }
         fs::write(fixture.path("node.toml"), config).unwrap();
         let mut serve = shanraq();

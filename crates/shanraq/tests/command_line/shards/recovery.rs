@@ -51,7 +51,8 @@ fn every_copy_has_all_shards_and_a_missing_shard_is_named() {
     let verify = |directory| run(&format!("verify --dir {}", file(directory)));
     let verify_archive =
         || fixture.run_backup(&["verify", "--from", &fixture.url(), "--key-file", &file("keys")]);
-    verify_archive().assert_fails(2, &["ARC-0008"]);
+    let without_bundle = verify_archive();
+    assert!(without_bundle.code == 2 && without_bundle.stdout.contains("ARC-0008"));
     let bundle = [
         "bundle",
         "--json",

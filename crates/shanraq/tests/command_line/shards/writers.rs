@@ -38,6 +38,8 @@ impl Processes {
         }
         if directory.parse::<usize>().is_ok() {
             config += &format!("[archive]\nurl = {:?}\n", fixture.url());
+        } else {
+            let _ = fs::remove_file(fixture.path(directory).join("was-archived"));
         }
         fs::write(fixture.path("node.toml"), config).unwrap();
         let address = if directory == "0" {

@@ -2,6 +2,7 @@
 
 use crate::store::ListedObject;
 use jiff::Timestamp;
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use std::collections::BTreeMap;
 use std::fs::{self, DirEntry};
 use std::io::{self, ErrorKind};
@@ -9,8 +10,8 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
-/// The device on which this process has last seen the files of each archive directory. All of its stores share it.
-static DEVICES: Mutex<BTreeMap<PathBuf, u64>> = Mutex::new(BTreeMap::new());
+/// The mount in which this process has last seen the files of each archive directory. All of its stores share it.
+static MOUNTS: Mutex<BTreeMap<PathBuf, u64>> = Mutex::new(BTreeMap::new());
 
 /// The archive's directory, and the prefix of a shard's objects in it.
 pub(crate) struct LocalDirectory(PathBuf, String);
@@ -30,19 +31,20 @@ impl LocalDirectory {
                 self.0.display()
             )))
         };
-        let Some(metadata) = fs::metadata(&self.0).ok().filter(fs::Metadata::is_dir) else {
+        if !self.0.is_dir() {
             return fail("does not exist");
-        };
-        let devices = || DEVICES.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = devices().get(&self.0).copied();
-        if known == Some(metadata.dev()) {
+        }
+        let mount = statx(CWD, &self.0, AtFlags::empty(), StatxFlags::MNT_ID)?.stx_mnt_id;
+        let mounts = || MOUNTS.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = mounts().get(&self.0).copied();
+        if known == Some(mount) {
             return Ok(());
         }
-        // A volume that is mounted again can have another device number, but it has its files.
+        // A volume that is mounted again can have another id, but it has its files.
         if fs::read_dir(&self.0)?.next().is_some() {
-            devices().insert(self.0.clone(), metadata.dev());
+            mounts().insert(self.0.clone(), mount);
         } else if known.is_some() {
-            return fail("is now empty and on another device; mount its volume again");
+            return fail("is an empty mount point; mount its volume again");
         }
         Ok(())
     }

@@ -1,11 +1,16 @@
-//! Keeps a standalone ledger that was archived from starting without an archive.
+//! Keeps a standalone ledger that was archived from starting without its archive.
 
 use crate::config::Config;
 use anyhow::{Context, Result, ensure};
-use std::path::PathBuf;
+use runtime::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-/// An empty file in the data directory of a node that has run with an archive.
+/// A file in the data directory of a node that has run with an archive. Once an archive in a directory has files, it holds that
+/// archive's URL.
 const MARKER_FILE: &str = "was-archived";
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// `None` for a node whose archive is that of its cluster or of shard 0.
 fn marker(config: &Config) -> Option<PathBuf> {
@@ -13,24 +18,62 @@ fn marker(config: &Config) -> Option<PathBuf> {
     (config.cluster.is_none() && !is_embedded).then(|| config.node.directory.join(MARKER_FILE))
 }
 
+/// `None` unless the archive is a directory that can be read.
+fn has_files(url: &str) -> Option<bool> {
+    Some(fs::read_dir(url.strip_prefix("file://")?).ok()?.next().is_some())
+}
+
 pub(crate) fn require_archive(config: &Config) -> Result<()> {
-    if let Some(marker) = marker(config) {
-        ensure!(
-            config.archive.is_some() || !marker.exists(),
+    let Some(marker) = marker(config).filter(|it| it.exists()) else {
+        return Ok(());
+    };
+    let path = marker.display();
+    let archive = config.archive.as_ref().with_context(|| {
+        format!(
             "archive: this ledger has been archived, and its backups would stop. Add `[archive]` to the configuration, or pass \
-             `--archive` to `up`. To run without backups, delete {}",
-            marker.display()
-        );
+             `--archive` to `up`. To run without backups, delete {path}"
+        )
+    })?;
+    let url = &archive.place.url;
+    ensure!(
+        has_files(url) != Some(false) || !names(&marker, url),
+        "archive: {url} held this ledger's backups, but is empty now. Mount its volume. To begin a new archive there, delete {path}"
+    );
+    Ok(())
+}
+
+fn names(marker: &Path, url: &str) -> bool {
+    fs::read_to_string(marker).is_ok_and(|it| it == url)
+}
+
+/// Call this while the data directory is locked.
+pub(crate) fn record(config: &Config, tasks: &mut TaskRunner) -> Result<()> {
+    let Some((marker, archive)) = marker(config).zip(config.archive.as_ref()) else {
+        return Ok(());
+    };
+    let url = archive.place.url.clone();
+    if !marker.exists() {
+        fs::write(&marker, "").with_context(|| format!("cannot write {}", marker.display()))?;
+    }
+    if url.starts_with("file://") && !names(&marker, &url) {
+        tasks.spawn(RecordUrl { marker, url })?;
     }
     Ok(())
 }
 
-/// Call this while the data directory is locked.
-pub(crate) fn record(config: &Config) -> Result<()> {
-    match marker(config).filter(|it| config.archive.is_some() && !it.exists()) {
-        Some(marker) => {
-            std::fs::write(&marker, "").with_context(|| format!("cannot write {}", marker.display()))
+/// Waits for the first upload.
+struct RecordUrl {
+    marker: PathBuf,
+    url: String,
+}
+
+impl BackgroundTask for RecordUrl {
+    const NAME: &'static str = "archive-marker";
+
+    fn run_once(&mut self, _: &Shutdown) -> NextRun {
+        match has_files(&self.url) == Some(true) && fs::write(&self.marker, &self.url).is_ok() {
+            true => NextRun::Done,
+            false => NextRun::After(POLL_INTERVAL),
         }
-        None => Ok(()),
     }
 }

@@ -148,7 +148,7 @@ impl Server {
         if matches!(api_config.shards, Some(ShardsConfig::Remote { .. })) {
             api_config.fencing.writer_refusal = crate::shard_copy::refusal(config, &node, is_clone)?;
         }
-        crate::archive_marker::record(config)?;
+        crate::archive_marker::record(config, &mut tasks)?;
         // A copy must not write to the archive of the original.
         let backup = backup.filter(|_| api_config.fencing.writer_refusal.is_none());
         if let Some(backup) = backup.clone().filter(|_| config.shard_number() == 0) {

@@ -3,7 +3,7 @@
 use super::Scene;
 use crate::command_line::damage::list_files;
 use crate::on_postgres::support::Payments as _;
-use harness::binary::run_checked;
+use harness::binary::{CommandOutput, run_checked};
 use harness::deadlines::wait_for_exit;
 use harness::wait::eventually;
 use serde_json::{Value, json};
@@ -47,9 +47,9 @@ fn a_node_whose_syncs_are_held_up_by_root_leaves_the_pool_until_they_return() {
 #[ignore = "needs root, to mount"]
 fn nothing_is_archived_into_a_mount_point_that_was_uncovered_by_root() {
     let mut scene = Scene::start("");
+    eventually(|| fs::metadata(scene.files.path("data/was-archived")).unwrap().len() > 0);
     scene.node.kill();
-    let script = r#"mkdir volume && mv archive old && mkdir archive && mount -t tmpfs -o mode=700 tmpfs volume
-        cp -a old/. volume && mount --bind volume archive && exec "$0" serve --json --listen 127.0.0.1:0 --dir data --config node.toml"#;
+    let script = r#"mv archive volume && mkdir archive && mount --bind volume archive && exec "$0" serve --json --listen 127.0.0.1:0 --dir data --config node.toml"#;
     let mut serve = harness::binary::isolated("unshare");
     serve.args(["--mount", "sh", "-ec", script, harness::binary::path()]);
     scene.node = harness::node::Node::start(serve.current_dir(scene.files.path("")));
@@ -70,6 +70,9 @@ fn nothing_is_archived_into_a_mount_point_that_was_uncovered_by_root() {
     scene.node.pay(5..6);
     eventually(|| scene.node.has_problem("NOD-0048"));
     assert_eq!(fs::read_dir(&archive).unwrap().count(), 0);
+    let mut restart = harness::node::serve_command(&scene.files.path("data"));
+    CommandOutput::capture(restart.arg("--config").arg(scene.files.path("node.toml")))
+        .assert_fails(1, &["is empty now"]);
     beside_node(&["mount", "--bind", &volume, &archive]);
     eventually(|| is_archived() && !scene.node.has_problem("NOD-0048"));
 }

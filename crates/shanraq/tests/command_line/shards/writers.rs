@@ -202,6 +202,9 @@ fn outdated_clones_are_refused_after_all_shards_have_restarted() {
     // The archive would reveal the missing blocks too.
     fs::remove_dir_all(bank.fixture.path("archive")).unwrap();
     fs::create_dir(bank.fixture.path("archive")).unwrap();
+    for shard in ["0", "1"] {
+        let _ = fs::remove_file(bank.fixture.path(shard).join("was-archived"));
+    }
     let (clone, second) = (bank.start(0, "0"), bank.start(1, "1"));
     eventually(|| is_refused(&clone));
     assert!(!is_refused(&second));

@@ -12,10 +12,16 @@ pub struct LedgerDurability {
 }
 
 impl LedgerDurability {
+    /// That of a ledger without a setting.
+    pub const DEFAULT: Self = Self {
+        durability: Durability::Region,
+        may_degrade: true,
+    };
+
     /// Whether this setting loses fewer writes than the other one. `None` is the default.
     #[must_use]
     pub fn is_stronger_than(self, other: Option<Self>) -> bool {
-        self.need() > other.map_or(Need::Local, Self::need)
+        self.need() > other.unwrap_or(Self::DEFAULT).need()
     }
 
     /// The setting as an approver sees it.

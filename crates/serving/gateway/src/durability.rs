@@ -76,20 +76,15 @@ pub(crate) struct PendingRelease {
 
 /// The strongest need among these ledgers. Ledger 0 stands for one that is not known.
 fn need_of_ledgers(settings: &LedgerDurabilities, ledgers: impl IntoIterator<Item = LedgerId>) -> Need {
-    let strongest = settings
-        .values()
-        .map(|setting| setting.need())
-        .max()
-        .unwrap_or(Need::Local);
+    let default = LedgerDurability::DEFAULT.need();
+    let strongest = settings.values().map(|it| it.need()).fold(default, Need::max);
     let (mut need, mut previous) = (Need::Local, None);
     for ledger in ledgers {
         if need == strongest {
             break;
         }
         if previous.replace(ledger) != Some(ledger) {
-            let setting = settings
-                .get(&ledger)
-                .map_or(Need::Local, |setting| setting.need());
+            let setting = settings.get(&ledger).map_or(default, |setting| setting.need());
             need = need.max(if ledger.0 == 0 { strongest } else { setting });
         }
     }
@@ -176,7 +171,7 @@ impl Enforcer {
         let json = serde_json::to_vec(&setting).expect("a setting serializes to JSON");
         let document = self.document(Collection::LedgerDurability, ledger.0.into(), &json);
         let current = self.ledger_durabilities()?.get(&ledger).copied();
-        let lowering = current
+        let lowering = Some(current.unwrap_or(LedgerDurability::DEFAULT))
             .filter(|it| it.is_stronger_than(Some(setting)))
             .map(|current| controls_state::Difference {
                 item: format!("durability of ledger {}", ledger.0),
@@ -194,8 +189,7 @@ impl Enforcer {
 
     /// Whether it matters which ledgers a request of this caller touches.
     pub(crate) fn distinguishes_ledgers(&self, caller: &Caller) -> Result<bool, AuthError> {
-        Ok(caller.durability.is_some()
-            && need_of_ledgers(&*self.ledger_durabilities()?, [LedgerId(0)]) > Need::Local)
+        Ok(caller.durability.is_some() && !self.ledger_durabilities()?.is_empty())
     }
 
     /// Checks that a write can get the durability that it needs. `ledgers` replaces those that the body names, for
@@ -346,7 +340,8 @@ mod tests {
             (LedgerId(3), setting(Durability::Region, false)),
         ]);
         for (ledgers, need) in [
-            (&[1, 1, 9][..], Need::Local),
+            (&[1, 1][..], Need::Local),
+            (&[1, 9], Need::RegionIfPaired),
             (&[1, 2, 1], Need::RegionIfPaired),
             (&[2, 1, 3], Need::Region),
             (&[1, 0], Need::Region),
@@ -357,6 +352,9 @@ mod tests {
                 "{ledgers:?}"
             );
         }
-        assert_eq!(need_of_ledgers(&BTreeMap::new(), [LedgerId(0)]), Need::Local);
+        assert_eq!(
+            need_of_ledgers(&BTreeMap::new(), [LedgerId(0)]),
+            Need::RegionIfPaired
+        );
     }
 }

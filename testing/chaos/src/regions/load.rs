@@ -26,6 +26,7 @@ const BOUNDED: Consistency = Consistency::Bounded(STALENESS_BOUND.as_nanos() as 
 pub(super) enum Kind {
     Local,
     Region,
+    /// A ledger with the default setting.
     MayDegrade,
     /// A `local` ledger, with the durability header.
     Header,
@@ -145,9 +146,8 @@ impl Load {
     /// Starts writers in both full regions, and readers in every region.
     pub(super) async fn start(cluster: &RegionApi, home: &str, partner: &str) -> Result<Self> {
         let (shared, mut tasks) = (Arc::new(Shared::default()), JoinSet::new());
-        for kind in [Kind::Region, Kind::MayDegrade] {
-            set_durability(cluster, home, kind, "region").await?;
-        }
+        set_durability(cluster, home, Kind::Local, "local").await?;
+        set_durability(cluster, home, Kind::Region, "region").await?;
         let writers = [home, partner]
             .into_iter()
             .flat_map(|region| Kind::ALL.map(|kind| (region, kind)));

@@ -138,6 +138,7 @@ pub(super) async fn run(cluster: &RegionCluster) -> Result<Vec<String>> {
         let payer = bench.account(kind);
         load::create_accounts(cluster, &home, [payer, payer + 1], kind).await?;
     }
+    load::set_durability(cluster, &home, Kind::Local, "local").await?;
     load::set_durability(cluster, &home, Kind::Region, "region").await?;
     let [local_s, region_s] = bench.median_latencies().await?;
     let round_trips = (region_s - local_s) * 1e3 / f64::from(cluster.local().topology().link().round_trip_ms);
@@ -152,6 +153,7 @@ pub(super) async fn run(cluster: &RegionCluster) -> Result<Vec<String>> {
         }
         rates[usize::from(has_region_ledger)] += bench.rate_beside_singles().await? / TURNS as f64;
     }
+    load::set_durability(cluster, &home, Kind::MayDegrade, "region").await?;
     let [peak_rate, share] = [rates[0], rates[1] / rates[0]];
 
     let (mut lags, mut writer) = (Vec::new(), writer_client(cluster)?);

@@ -163,6 +163,11 @@ pub(super) async fn run(cluster: &RegionCluster, fault: Fault, has_local_failove
     let history = load.stop().await?;
     let lost = find_lost(cluster, survivor, &history).await?;
     checker::check(&history, &lost, gap.as_ref(), degraded_at)?;
+    let mut with_default = history.acks.iter().filter(|it| it.kind == Kind::MayDegrade);
+    ensure!(
+        fault == Fault::Forced || !with_default.any(|it| lost.contains(&it.id)),
+        "a write with the default durability is lost, although the regions were paired"
+    );
     if gap.is_some() {
         check_conservation(cluster, survivor, &history).await?;
         // The second time must book nothing.

@@ -89,6 +89,7 @@ async fn flood(mut client: RestClient, first_id: u128, until: Instant) -> Result
 /// Priorities need users, so this enables authentication for good.
 pub(super) async fn run(cluster: &RegionCluster) -> Result<()> {
     let (home, _) = cluster.wait_until_paired().await?;
+    load::set_durability(cluster, &home, Kind::Local, "local").await?;
     load::set_durability(cluster, &home, Kind::Region, "region").await?;
     for kind in [Kind::Local, Kind::Region] {
         load::create_accounts(cluster, &home, [account_of(kind), account_of(kind) + 1], kind).await?;

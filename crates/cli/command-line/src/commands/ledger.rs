@@ -35,7 +35,7 @@ struct DurabilityArgs {
     /// The ledger's number or currency.
     #[arg(long, requires = "set", value_parser = LedgerArg::parse_nonzero)]
     ledger: Option<LedgerArg>,
-    /// `region` loses nothing with a region, and adds one round trip to each write. `local` is the default.
+    /// `region` loses nothing with a region, and adds one round trip to each write. Without a setting, a ledger is `region` with --may-degrade.
     #[arg(long, requires = "ledger", value_parser = ["region", "local"])]
     set: Option<String>,
     /// Continue as `local` while the partner region is gone, instead of refusing writes.

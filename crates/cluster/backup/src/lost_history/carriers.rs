@@ -561,7 +561,9 @@ impl<'a> Comparison<'a> {
             let [current, before, after] =
                 self.documents::<LedgerDurability>(Collection::LedgerDurability, ledger)?;
             out.undo_if(
-                current.is_some_and(|it| it.is_stronger_than(after)),
+                current
+                    .unwrap_or(LedgerDurability::DEFAULT)
+                    .is_stronger_than(after),
                 format!("lowering the durability of ledger {ledger}"),
             );
             if after.is_some_and(|it| it.is_stronger_than(before) && it.is_stronger_than(current)) {

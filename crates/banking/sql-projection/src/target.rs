@@ -22,6 +22,10 @@ use tokio_postgres::{Client, Error, Row, Statement};
 
 use futures::TryStreamExt;
 
+const IS_PUBLISHED: &str = "select exists (select from pg_publication where puballtables) \
+    or exists (select from pg_publication_rel where prrelid = 'ledger.transfers'::regclass) \
+    or exists (select from pg_publication_namespace where pnnspid = 'ledger'::regnamespace)";
+
 const APPLICATION_NAME: &str = "shanraq projection";
 
 /// The position of the tables in the journal.
@@ -265,7 +269,8 @@ impl TableWriter {
     fn create_partition(&mut self, partition: u64) -> Result<(), ProjectionError> {
         let start_ns = self.start_of(partition);
         let staged = self.session.run("create a partition", async |client| {
-            if !self.stages_partitions {
+            // Logical replication omits the rows that a table has when it is attached.
+            if !self.stages_partitions || client.query_one_scalar::<bool, _>(IS_PUBLISHED, &[]).await? {
                 return client
                     .query(&self.statements.ensure_partition, &[&start_ns])
                     .await

@@ -68,6 +68,19 @@ fn a_schema_without_the_staging_functions_is_filled_row_by_row_until_it_is_migra
 
 #[test]
 #[ignore = "needs PostgreSQL"]
+fn no_partition_of_a_published_table_is_filled_before_it_is_attached() {
+    let (fixture, history, _directory) = start(30);
+    fixture.sql_in(
+        SEPARATE,
+        "create publication books for table ledger.transfers with (publish_via_partition_root, publish = 'insert'); \
+         revoke execute on function ledger.stage_partition from shanraq_projection",
+    );
+    catch_up(&fixture, SEPARATE, &history);
+    fixture.assert_tables_match(SEPARATE, &history.drafts.expected, "with a publication");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
 fn a_load_that_is_stopped_or_disconnected_at_any_point_leaves_whole_steps() {
     let (fixture, history, _directory) = start(60);
     let (target, reader) = (

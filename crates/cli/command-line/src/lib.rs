@@ -148,13 +148,13 @@ fn parse_command(version: &'static str) -> Command {
     }
 }
 
-/// Some systems keep `/tmp` in memory.
+/// Some systems keep `/tmp` in memory, and a container may have only its working directory.
 fn keep_temporary_files_on_disk() {
-    let on_disk = std::path::Path::new("/var/tmp");
+    let is_writable = |it: &&str| rustix::fs::access(*it, rustix::fs::Access::WRITE_OK).is_ok();
     if std::env::var_os("TMPDIR").is_none()
-        && rustix::fs::access(on_disk, rustix::fs::Access::WRITE_OK).is_ok()
+        && let Some(directory) = ["/var/tmp", "/tmp", "."].into_iter().find(is_writable)
     {
-        let _ = tempfile::env::override_temp_dir(on_disk);
+        let _ = tempfile::env::override_temp_dir(std::path::Path::new(directory));
     }
 }
 

@@ -1,12 +1,12 @@
 //! The steps in which a machine or its operator errs: a wrong clock, removed files, and a second writer.
 
-use super::model::{Bank, number};
+use super::model::{Bank, Payment, items, number, send};
 use crate::client::Client;
 use crate::clock::set_offset;
 use crate::node::{Node, serve_command};
 use crate::wait::{eventually, wait_until};
 use rand::RngExt;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::fs;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -26,6 +26,11 @@ impl Bank {
                 self.admin.call("POST", "/cluster/confirm-clock", &json!({}));
             }
             self.pay();
+            if !is_confirmed {
+                self.begin_review();
+                self.check_reviews();
+                self.capture_timed_hold();
+            }
             let payment = self.own_payment(1);
             self.book(payment);
             let booked_ns = number(&self.get(&format!("/v1/transfers/{}", payment.id))["timestamp"]);
@@ -37,6 +42,35 @@ impl Bank {
         }
         self.environment.while_stopped(|_| fs::remove_file(file).unwrap());
         self.check_payments();
+    }
+
+    /// Captures a week's hold in two parts. The rest after the first must still last a week.
+    fn capture_timed_hold(&mut self) {
+        let credit = self.new_id();
+        self.create_account(credit, &[]);
+        let hold = Payment {
+            credit,
+            ..self.own_payment(2)
+        };
+        let mut request = hold.with("flags", json!(["pending"]));
+        request["timeout"] = json!(604_800);
+        assert_eq!(send(&self.admin, &request)["result"], "created");
+        for is_final in [false, true] {
+            let id = self.id_beside(hold.id);
+            let capture = json!({ "id": id.to_string(), "amount": 1, "final": is_final });
+            let path = format!("/v1/transfers/{}/capture", hold.id);
+            assert_eq!(self.admin.request_when_available("POST", &path, &capture).0, 201);
+            let post =
+                Payment::from_json(&items(&self.get(&format!("/v1/transactions/{id}"))["transfers"])[0]);
+            self.model.posted.insert(post.id, post);
+        }
+        let transfers = self.get(&format!("/v1/accounts/{credit}/transfers"));
+        let lasts_a_week = |it: &&Value| it["timeout"].as_u64() > Some(600_000);
+        assert_eq!(
+            items(&transfers["transfers"]).iter().filter(lasts_a_week).count(),
+            2,
+            "{transfers}"
+        );
     }
 
     /// Takes the journal of shard 0 away from the running node, and puts it back.

@@ -108,6 +108,19 @@ impl BenchServer {
             config = Some(certificate_dir.path().join("node.toml"));
             certificates = Some(certificate_dir);
         }
+        if args.privacy == Some(crate::control_overhead::PrivacyMode::Off) {
+            anyhow::ensure!(
+                config.is_none(),
+                "--privacy off cannot be combined with --config or --tls"
+            );
+            // A node that expects its shards in other processes does not turn privacy on by itself.
+            let folder = tempfile::tempdir()?;
+            std::fs::write(
+                config.insert(folder.path().join("node.toml")),
+                "[shard]\nnumber = 0\nadvertise = '127.0.0.1:9'\n",
+            )?;
+            certificates = Some(folder);
+        }
         let is_monitored = args
             .monitoring
             .map(|monitoring_mode| monitoring_mode == MonitoringMode::On);

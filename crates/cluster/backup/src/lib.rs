@@ -14,6 +14,7 @@ pub mod copying;
 pub mod data_directory;
 pub mod discarded;
 pub mod drill;
+pub mod key_store_copy;
 pub mod lost_history;
 pub mod notice;
 pub mod repair;

@@ -6,6 +6,7 @@
 
 use crate::bootstrap::{FULL_REPLAY_MARKER, STAGING_DIRECTORY, installed_directories};
 use crate::data_directory::{list_entries, shard_of};
+use account_keys::DirectoryStore;
 use anyhow::{Context, Result, anyhow, bail};
 use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
@@ -171,6 +172,9 @@ impl RestoreTarget {
             copy_keys(key_file, path).context("--to-key-file")?;
             directory.iter().try_for_each(|it| it.chown_to_owner(path))?;
         }
+        if let Some(path) = target_key_file {
+            copy_default_key_store(key_file, path).context("--to-key-file")?;
+        }
         Ok(Self { journal, directory })
     }
 
@@ -240,6 +244,7 @@ impl TargetDirectory {
         created.with_context(|| format!("cannot create {}", layout.unfinished_journal.display()))?;
         if let Some(key_file) = key_file {
             copy_keys(key_file, &layout.key_file)?;
+            copy_default_key_store(key_file, &layout.key_file)?;
         }
         if let Some(first_shard) = path
             .ancestors()
@@ -326,6 +331,8 @@ fn require_empty(directory: &Path, layout: &DataLayout) -> Result<()> {
         &partial_keys,
         &lock_file,
         &marker,
+        &directory.join(crate::archiving::ARCHIVED_MARKER),
+        &DirectoryStore::beside(&layout.key_file),
         &shards,
     ];
     if let Some(unexpected) = list_entries(directory)?
@@ -397,6 +404,26 @@ pub fn random_writer_id() -> Result<WriterId> {
     let mut bytes = [0; 16];
     SysRng.try_fill_bytes(&mut bytes)?;
     Ok(WriterId(u128::from_le_bytes(bytes)))
+}
+
+/// Copies the objects that the default store beside `to` lacks, because that one may be in use.
+fn copy_default_key_store(from: &Path, to: &Path) -> Result<()> {
+    let [from, to] = [from, to].map(DirectoryStore::beside);
+    let mut objects = DirectoryStore::new(from.clone())
+        .objects("")
+        .with_context(|| format!("cannot read {}", from.display()))?;
+    objects.retain(|name, _| !to.join(name).exists());
+    if objects.is_empty() {
+        return Ok(());
+    }
+    FileSystem.create_directory(&to)?;
+    let owner = to.parent().filter(|it| it.exists()).unwrap_or(Path::new("."));
+    chown_like(owner, &to)?;
+    for (name, bytes) in objects {
+        FileSystem.replace(&to.join(&name), &bytes)?;
+        chown_like(owner, &to.join(name))?;
+    }
+    Ok(())
 }
 
 /// Both sides need the same keys, because encrypted metadata is copied without re-encryption.

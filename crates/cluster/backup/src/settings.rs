@@ -17,6 +17,10 @@ pub struct BackupSettings {
     pub config_file: Option<PathBuf>,
     /// The data directory of shard 0, if this is an added shard in its process.
     pub embedded_in: Option<PathBuf>,
+    /// Whether the node has a local journal, and runs all shards.
+    pub is_self_contained: bool,
+    /// The directory of the account keys, unless the configuration names a store.
+    pub default_key_store: Option<PathBuf>,
 }
 
 impl BackupSettings {

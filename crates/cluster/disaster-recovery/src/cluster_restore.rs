@@ -85,6 +85,8 @@ pub fn run(options: &ClusterRestoreOptions<'_>, progress: &dyn Fn(&str)) -> Resu
     restore_command.args(["restore", "--from"]).args(archive);
     restore_command.arg("--key-file").arg(secrets.join("ledger-keys"));
     restore_command.args(["--to", &writer_url(&shards[0]), "--separate-shards"]);
+    // The nodes have the store, and this command reads it only for a replay list.
+    restore_command.args(topology.privacy.is_some().then_some("--without-names"));
     for shard in &shards[1..] {
         restore_command.args([
             "--shard-to",

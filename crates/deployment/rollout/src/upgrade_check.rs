@@ -44,6 +44,9 @@ const STEPS: &[(&str, bool, Check, &str)] = &[
     ("customers", false, customers, "If the field means something else, run `shanraq compliance customer disable` first."),
     ("payment files", false, payment_files,
         "Pay intended repeats with `--confirm`. Open accounts first, or set `opened_by_payments = true` in the mapping."),
+    ("account keys", false, account_keys,
+        "After the upgrade, run `shanraq backup bundle` again. In a cluster, set `privacy.key_store` first."),
+    ("backups and regions", false, recovery, "Compare your backup jobs and each ledger's durability with \"Before you upgrade\" in CHANGELOG.md."),
     ("programs", false, programs, "Compare your programs and scripts with \"Before you upgrade\" in CHANGELOG.md."),
 ];
 
@@ -105,6 +108,18 @@ fn payment_files(facts: &Facts) -> Option<String> {
     let change =
         "If you pay files: suspected duplicates are refused, and a payment opens no customer's account.";
     (facts.has_mapping != Some(false)).then(|| change.to_owned())
+}
+
+fn account_keys(facts: &Facts) -> Option<String> {
+    let change = "A standalone node, and a cluster with a key store, turn privacy on. The key file alone then restores no new name.";
+    matches!(facts.control("erasure"), "off" | "unknown").then(|| change.to_owned())
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "it is a row of `STEPS`")]
+fn recovery(_: &Facts) -> Option<String> {
+    let change = "A ledger that was archived does not start without its archive, `backup verify` fails without a recovery bundle, and \
+                  with two regions a ledger without a durability setting waits for both.";
+    Some(change.to_owned())
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "it is a row of `STEPS`")]

@@ -34,7 +34,7 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
 }
 
 fn object_name(id: u32, tree: usize) -> String {
-    format!("{id:08x}-{tree:02x}")
+    format!("{}{tree:02x}", KeySet::object_prefix(id))
 }
 
 /// Runs a request for every tree, and returns the results in order.
@@ -67,6 +67,12 @@ impl KeySet {
             trees,
             cache: RwLock::default(),
         }
+    }
+
+    /// What the names of all of a set's objects begin with.
+    #[must_use]
+    pub fn object_prefix(id: u32) -> String {
+        format!("{id:08x}-")
     }
 
     /// Creates a set with a random id in the store.

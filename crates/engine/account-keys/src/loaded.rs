@@ -5,7 +5,7 @@ use arc_swap::ArcSwapOption;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// In Base64, this stays below Vault's default limit of 1 MiB per entry.
 const OBJECT_BYTES_MAX: usize = 512 << 10;
@@ -21,7 +21,11 @@ pub struct AccountKeys {
     object_bytes_max: AtomicUsize,
     /// The sets that [`Self::get`] has tried to load.
     attempted: Mutex<BTreeSet<u32>>,
+    replace_copies: OnceLock<ReplaceCopies>,
 }
+
+/// Leaves no copy of the set with this id that is older than the store.
+type ReplaceCopies = Box<dyn Fn(u32) -> Result<(), String> + Send + Sync>;
 
 impl fmt::Debug for AccountKeys {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -40,12 +44,18 @@ impl AccountKeys {
             generation: AtomicU64::new(0),
             object_bytes_max: AtomicUsize::new(usize::MAX),
             attempted: Mutex::default(),
+            replace_copies: OnceLock::new(),
         }
     }
 
     /// Lets destructions split the objects that grow too large. Earlier releases cannot read a split object.
     pub fn allow_splitting(&self) {
         self.object_bytes_max.store(OBJECT_BYTES_MAX, Relaxed);
+    }
+
+    /// Makes every destruction end with this call, and fail with it. Only the first one that is set counts.
+    pub fn replace_copies_with(&self, replace: ReplaceCopies) {
+        _ = self.replace_copies.set(replace);
     }
 
     /// The key store.
@@ -160,7 +170,15 @@ impl AccountKeys {
             let published = store.write(&self.pointer_name, format!("{id:08x}\n").as_bytes());
             published.map_err(|reason| StoreError::new(store, reason))?;
         }
-        written
+        written?;
+        match self
+            .replace_copies
+            .get()
+            .filter(|_| may_write && !unconfirmed.is_empty())
+        {
+            Some(replace) => replace(id).map_err(|reason| StoreError::new(store, reason)),
+            None => Ok(()),
+        }
     }
 }
 

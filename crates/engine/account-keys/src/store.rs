@@ -1,10 +1,14 @@
 //! The place that holds the seeds, and its implementation as a directory.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+
+/// The name of the default store, beside the key file and in a recovery bundle.
+pub const DEFAULT_DIRECTORY: &str = "account-keys";
 
 /// Named objects that can be overwritten for good. An error is the reason for a failure, and holds no secret.
 pub trait KeyStore: fmt::Debug + Send + Sync {
@@ -79,6 +83,55 @@ impl DirectoryStore {
     #[must_use]
     pub fn new(directory: PathBuf) -> Self {
         Self(directory)
+    }
+
+    /// The directory of the default store, which lies beside the ledger's key file.
+    #[must_use]
+    pub fn beside(key_file: &Path) -> PathBuf {
+        key_file.with_file_name(DEFAULT_DIRECTORY)
+    }
+
+    /// The content of every object whose name has this prefix. A missing directory has none.
+    ///
+    /// # Errors
+    /// If the directory cannot be read.
+    pub fn objects(&self, prefix: &str) -> io::Result<BTreeMap<String, Vec<u8>>> {
+        let mut objects = BTreeMap::new();
+        if self.0.exists() {
+            for entry in fs::read_dir(&self.0)? {
+                let name = entry?.file_name().to_string_lossy().into_owned();
+                // An interrupted write leaves a file with an extension.
+                if name.starts_with(prefix) && !name.contains('.') {
+                    objects.insert(name.clone(), fs::read(self.0.join(name))?);
+                }
+            }
+        }
+        Ok(objects)
+    }
+
+    /// Copies the objects that another store lacks to it, and then destroys them here.
+    ///
+    /// # Errors
+    /// If either store fails. The call can be repeated.
+    pub fn move_to(&self, other: &dyn KeyStore, prefix: &str) -> Result<(), String> {
+        let objects = self.objects(prefix).map_err(|error| error.to_string())?;
+        for (name, bytes) in &objects {
+            if other.read(name)?.is_none() {
+                other.write(name, bytes)?;
+            }
+        }
+        for name in objects.keys() {
+            other.read(name)?.ok_or(format!("object {name} was not stored"))?;
+        }
+        let destroy = |name: &String| {
+            let file = OpenOptions::new().write(true).open(self.0.join(name))?;
+            fs::remove_file(self.0.join(name))?;
+            overwrite_unlinked(file)
+        };
+        objects
+            .keys()
+            .try_for_each(destroy)
+            .map_err(|error| error.to_string())
     }
 
     fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {

@@ -6,7 +6,7 @@
 //! data key in it, so that a node can check the bundle without the recovery key.
 
 use crate::pack::parse_number;
-use crate::recovery_key::{KeyShares, RecoveryKey};
+use crate::recovery_key::{KEY_BYTES, KeyShares, RecoveryKey};
 use crate::store::PutOutcome;
 use crate::{ArchiveError, Store};
 use aws_lc_rs::digest::{SHA256, digest};
@@ -21,13 +21,15 @@ use storage::{DataKey, KeyId, KeyRing, NONCE_BYTES, TAG_BYTES};
 
 const MAGIC: &[u8; 8] = b"SHQKIT\0\x01";
 const SALT_BYTES: usize = 16;
+/// The recovery keys of this many bundles open the account keys.
+const PUBLIC_KEYS_MAX: usize = 16;
 
 /// File contents by relative path, with `/` as the separator.
 pub type RecoveryBundle = BTreeMap<String, Vec<u8>>;
 
 /// A decrypted recovery bundle.
 pub struct DecryptedBundle {
-    /// Its files.
+    /// Its files, and those of the newest copies of the account keys.
     pub bundle: RecoveryBundle,
     /// The line numbers of the key shares that belong to another recovery key.
     pub unused_lines: Vec<usize>,
@@ -50,14 +52,16 @@ pub struct BundleState {
 struct BundleIndex {
     sha256: String,
     keys: Vec<String>,
+    /// The copies of the account keys are encrypted to it. A bundle of release 0.5.0 or earlier has none.
+    public_key: Option<String>,
 }
 
-fn sha256(bytes: &[u8]) -> String {
+pub(crate) fn sha256(bytes: &[u8]) -> String {
     HEXLOWER.encode(digest(&SHA256, bytes).as_ref())
 }
 
-fn derive_bundle_key(recovery_key: &RecoveryKey, salt: &[u8]) -> DataKey {
-    DataKey::new(KeyId(1), recovery_key.bytes()).derive(&[b"recovery kit ", salt].concat())
+fn derive_bundle_key(secret: [u8; KEY_BYTES], salt: &[u8]) -> DataKey {
+    DataKey::new(KeyId(1), secret).derive(&[b"recovery kit ", salt].concat())
 }
 
 fn bundles_folder(ledger: &str) -> String {
@@ -80,23 +84,7 @@ impl Store {
         bundle: &RecoveryBundle,
         keys: &KeyRing,
     ) -> Result<(), ArchiveError> {
-        let encoded_files: BTreeMap<&String, String> = bundle
-            .iter()
-            .map(|(name, bytes)| (name, STANDARD.encode(bytes)))
-            .collect();
-        let mut ciphertext = serde_json::to_vec(&encoded_files).expect("a map of strings serializes to JSON");
-        let mut object = MAGIC.to_vec();
-        let mut salt = [0; SALT_BYTES];
-        aws_lc_rs::rand::fill(&mut salt).expect("the system's random generator works");
-        object.extend_from_slice(&salt);
-        // The key is unique to this salt, so a zero nonce is safe.
-        let tag = derive_bundle_key(recovery_key, &salt).encrypt(
-            [0; NONCE_BYTES],
-            ledger.as_bytes(),
-            &mut ciphertext,
-        );
-        object.extend_from_slice(&tag);
-        object.append(&mut ciphertext);
+        let object = encrypt_bundle(bundle, ledger, recovery_key.bytes());
         let mut time_ms = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .map_or(0, |since| since.as_millis());
@@ -113,6 +101,7 @@ impl Store {
         let index = BundleIndex {
             sha256: sha256(&object),
             keys: keys.all_keys().iter().map(|key| key.fingerprint()).collect(),
+            public_key: Some(HEXLOWER.encode(&crate::key_copies::public_key_of(recovery_key))),
         };
         let index = serde_json::to_vec(&index).expect("strings serialize to JSON");
         self.put_new(&format!("{}-index/{time_ms:020}", bundles_folder(ledger)), index)
@@ -141,6 +130,24 @@ impl Store {
         Ok(())
     }
 
+    /// The public keys of the newest bundles, each with the time in its bundle's name.
+    pub(crate) fn bundle_public_keys(&self, ledger: &str) -> Result<Vec<(u64, Vec<u8>)>, ArchiveError> {
+        let (folder, mut keys) = (format!("{}-index", bundles_folder(ledger)), Vec::new());
+        for time_ms in self
+            .timestamps_ms(&folder)?
+            .into_iter()
+            .rev()
+            .take(PUBLIC_KEYS_MAX)
+        {
+            let index = serde_json::from_slice::<BundleIndex>(&self.get(&format!("{folder}/{time_ms:020}"))?);
+            let key = index
+                .ok()
+                .and_then(|it| HEXLOWER.decode(it.public_key?.as_bytes()).ok());
+            keys.extend(key.map(|key| (time_ms, key)));
+        }
+        Ok(keys)
+    }
+
     /// The times in the names of a folder's objects, in ascending order.
     fn timestamps_ms(&self, folder: &str) -> Result<Vec<u64>, ArchiveError> {
         Ok(self
@@ -166,10 +173,11 @@ impl Store {
         let candidate_keys = shares.candidate_keys();
         for time_ms in timestamps_ms.into_iter().rev() {
             let object = self.get(&format!("{}/{time_ms:020}", bundles_folder(ledger)))?;
-            if let Some((bundle, share_lines)) = candidate_keys
-                .iter()
-                .find_map(|(key, share_lines)| Some((decrypt_bundle(&object, ledger, key)?, share_lines)))
+            let decrypt = |(key, _): &(RecoveryKey, _)| decrypt_bundle(&object, ledger, key.bytes());
+            if let Some((mut bundle, (key, share_lines))) =
+                candidate_keys.iter().find_map(|it| Some((decrypt(it)?, it)))
             {
+                bundle.extend(self.decrypt_key_copies(ledger, time_ms, key)?);
                 let unused_lines = shares.line_numbers().difference(share_lines).copied().collect();
                 return Ok(DecryptedBundle {
                     bundle,
@@ -228,13 +236,35 @@ impl Store {
     }
 }
 
-fn decrypt_bundle(object: &[u8], ledger: &str, recovery_key: &RecoveryKey) -> Option<RecoveryBundle> {
+/// Decryption needs the same `context`.
+pub(crate) fn encrypt_bundle(bundle: &RecoveryBundle, context: &str, secret: [u8; KEY_BYTES]) -> Vec<u8> {
+    let encoded_files: BTreeMap<&String, String> = bundle
+        .iter()
+        .map(|(name, bytes)| (name, STANDARD.encode(bytes)))
+        .collect();
+    let mut ciphertext = serde_json::to_vec(&encoded_files).expect("a map of strings serializes to JSON");
+    let mut object = MAGIC.to_vec();
+    let mut salt = [0; SALT_BYTES];
+    aws_lc_rs::rand::fill(&mut salt).expect("the system's random generator works");
+    object.extend_from_slice(&salt);
+    // The key is unique to this salt, so a zero nonce is safe.
+    let tag = derive_bundle_key(secret, &salt).encrypt([0; NONCE_BYTES], context.as_bytes(), &mut ciphertext);
+    object.extend_from_slice(&tag);
+    object.append(&mut ciphertext);
+    object
+}
+
+pub(crate) fn decrypt_bundle(
+    object: &[u8],
+    context: &str,
+    secret: [u8; KEY_BYTES],
+) -> Option<RecoveryBundle> {
     let rest = object.strip_prefix(MAGIC)?;
     let (salt, rest) = rest.split_first_chunk::<SALT_BYTES>()?;
     let (tag, ciphertext) = rest.split_first_chunk::<TAG_BYTES>()?;
     let mut plaintext = ciphertext.to_vec();
-    derive_bundle_key(recovery_key, salt)
-        .decrypt([0; NONCE_BYTES], ledger.as_bytes(), &mut plaintext, tag)
+    derive_bundle_key(secret, salt)
+        .decrypt([0; NONCE_BYTES], context.as_bytes(), &mut plaintext, tag)
         .ok()?;
     let encoded_files: BTreeMap<String, String> = serde_json::from_slice(&plaintext).ok()?;
     let files = encoded_files

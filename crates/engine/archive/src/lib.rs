@@ -21,6 +21,7 @@ mod directory;
 mod download;
 mod error;
 mod expiry;
+mod key_copies;
 mod legal_hold;
 mod lineage;
 mod lost_tail;

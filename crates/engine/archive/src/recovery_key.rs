@@ -8,7 +8,7 @@ use blahaj::{Share, Sharks};
 use data_encoding::BASE32_NOPAD;
 use std::collections::BTreeSet;
 
-const KEY_BYTES: usize = 32;
+pub(crate) const KEY_BYTES: usize = 32;
 /// The threshold, the share's index, and the share itself.
 const SHARE_BYTES: usize = 2 + KEY_BYTES;
 const CHECKSUM_BYTES: usize = 4;

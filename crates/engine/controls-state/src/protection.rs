@@ -274,12 +274,21 @@ impl Controls {
                     is_protected_kind(change.into(), || is_protected(access, command.actor, change))
                 }) && access.clone().apply(now, command) == ChangeResult::Done
             }
-            GuardedCommand::Controls(command) => {
-                is_protected_kind(command.action.kind(), || self.has_effect(&command.action))
-            }
+            GuardedCommand::Controls(command) => is_protected_kind(command.action.kind(), || {
+                self.has_effect(&command.action) && !self.adds_default_account_keys(command)
+            }),
             GuardedCommand::Other => false,
         };
         Ok(is_protected.then_some(Reason::ProtectedChange))
+    }
+
+    /// A node gives a ledger its first account keys without asking anybody.
+    fn adds_default_account_keys(&self, command: &crate::Command) -> bool {
+        let is_enabling = matches!(
+            command.action,
+            Action::Set(Setting::Privacy(crate::privacy::PrivacySetting::Enable { .. }))
+        );
+        is_enabling && command.actor == 0 && self.has_safe_defaults() && self.privacy().keys().is_none()
     }
 
     fn has_effect(&self, action: &Action) -> bool {

@@ -238,6 +238,9 @@ async fn run(
     state.start_recording_activity(&mut tasks);
     if !config.is_read_only {
         state.gateway.controls.start_upgrade(&mut tasks).await;
+        if config.enables_privacy {
+            state.gateway.controls.start_privacy(&mut tasks).await;
+        }
         crate::service::readiness::start_watching_problems(&state, &mut tasks);
         state.start_audit_tasks(&mut tasks);
         state.gateway.controls.start_compliance_tasks(&mut tasks);

@@ -50,6 +50,8 @@ pub struct Enforcer {
     pub(crate) trail: Arc<audit::Trail>,
     pub(crate) compliance: Arc<compliance_jobs::Service>,
     pub(crate) privacy: Arc<privacy::Service>,
+    /// Held while privacy is turned on, because a second key set would replace the first.
+    pub(crate) enabling_privacy: tokio::sync::Mutex<()>,
     /// The card numbers that were stored, and those that were refused.
     pub(crate) card_numbers_found: [AtomicU64; 2],
     pub(crate) read_flushes: Arc<crate::read_flushes::ReadFlushes>,
@@ -88,6 +90,7 @@ impl Enforcer {
                 access_state::PROBE_LEDGER,
             )),
             privacy: Arc::new(privacy::Service::new(node.clone())),
+            enabling_privacy: Default::default(),
             card_numbers_found: Default::default(),
             read_flushes: Arc::default(),
             pending_failures: Mutex::new(crate::control_failures::PendingFailures::load(node.directory())),

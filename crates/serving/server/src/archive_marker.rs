@@ -1,21 +1,21 @@
 //! Keeps a standalone ledger that was archived from starting without its archive.
+//!
+//! Once an archive in a directory has files, the marker holds that archive's URL.
 
 use crate::config::Config;
 use anyhow::{Context, Result, ensure};
+use backup::archiving::ARCHIVED_MARKER;
 use runtime::tasks::{BackgroundTask, NextRun, Shutdown, TaskRunner};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A file in the data directory of a node that has run with an archive. Once an archive in a directory has files, it holds that
-/// archive's URL.
-const MARKER_FILE: &str = "was-archived";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// `None` for a node whose archive is that of its cluster or of shard 0.
 fn marker(config: &Config) -> Option<PathBuf> {
     let is_embedded = config.shard.as_ref().is_some_and(|it| it.embedded_in.is_some());
-    (config.cluster.is_none() && !is_embedded).then(|| config.node.directory.join(MARKER_FILE))
+    (config.cluster.is_none() && !is_embedded).then(|| config.node.directory.join(ARCHIVED_MARKER))
 }
 
 /// `None` unless the archive is a directory that can be read.

@@ -127,6 +127,25 @@ impl Collector for KeyMetrics {
     }
 }
 
+/// Moves the account keys out of the default store once the configuration names another one.
+pub(crate) fn leave_default_key_store(config: &crate::config::Config, node: &Node) -> anyhow::Result<()> {
+    let in_use = node
+        .controls()
+        .privacy()
+        .keys()
+        .filter(|_| config.privacy.is_some() && config.shard_number() == 0);
+    let (Some(in_use), Ok(named)) = (in_use, node.account_keys().store()) else {
+        return Ok(());
+    };
+    let directory = backup::data_directory::absolute_path(&config.default_key_store());
+    if named.describe() == directory.display().to_string() || crate::shard_copy::is_test_restore(config) {
+        return Ok(());
+    }
+    let moved = account_keys::DirectoryStore::new(directory)
+        .move_to(named, &account_keys::KeySet::object_prefix(in_use.id));
+    moved.map_err(|reason| anyhow::anyhow!("privacy.key_store: cannot move the account keys there: {reason}"))
+}
+
 /// Loads the account keys before the first request. The node also starts without them, because money needs none.
 pub(crate) fn load_account_keys(node: &Node) {
     let keys = node.account_keys();

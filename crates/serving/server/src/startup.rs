@@ -172,6 +172,7 @@ impl Server {
 
         let key_metrics = data_keys::follow_key_file(node.keys(), key_file, Some(&node), &mut tasks)?;
         api_config.collectors.push(key_metrics);
+        data_keys::leave_default_key_store(config, &node)?;
         data_keys::load_account_keys(&node);
         first_administrator::create(config, &node)?;
         let (mut settings_follower, mut monitored) = (None, monitoring::Components::default());

@@ -208,28 +208,28 @@ fn each_kind_of_tampering_is_detected_and_named() {
     type Tampering = fn(&mut Vec<Block>);
     let cases: [(Tampering, &str); 7] = [
         (
-            |blocks| raise_amount(&mut blocks[3]),
-            "AUD-0002: changed: block 4",
+            |blocks| raise_amount(&mut blocks[4]),
+            "AUD-0002: changed: block 5",
         ),
         (
-            |blocks| (raise_amount(&mut blocks[3]), rehash(&mut blocks[3..4])).1,
-            "AUD-0002: changed: block 4",
+            |blocks| (raise_amount(&mut blocks[4]), rehash(&mut blocks[4..5])).1,
+            "AUD-0002: changed: block 5",
         ),
-        (|blocks| drop(blocks.remove(3)), "AUD-0003: dropped: block 4"),
+        (|blocks| drop(blocks.remove(4)), "AUD-0003: dropped: block 5"),
         (
-            |blocks| blocks.swap(2, 3),
-            "AUD-0004: reordered: block 4 stands where block 3",
-        ),
-        (
-            |blocks| blocks.insert(3, blocks[2].clone()),
-            "AUD-0004: reordered: block 3 stands where block 4",
+            |blocks| blocks.swap(3, 4),
+            "AUD-0004: reordered: block 5 stands where block 4",
         ),
         (
-            |blocks| blocks.truncate(4),
-            "AUD-0005: truncated: the export ends after block 4",
+            |blocks| blocks.insert(4, blocks[3].clone()),
+            "AUD-0004: reordered: block 4 stands where block 5",
         ),
         (
-            |blocks| (raise_amount(&mut blocks[3]), rehash(&mut blocks[3..])).1,
+            |blocks| blocks.truncate(5),
+            "AUD-0005: truncated: the export ends after block 5",
+        ),
+        (
+            |blocks| (raise_amount(&mut blocks[4]), rehash(&mut blocks[4..])).1,
             "AUD-0006: forked",
         ),
     ];

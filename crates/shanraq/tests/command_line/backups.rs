@@ -46,9 +46,21 @@ impl ArchiveFixture {
         prepare(&node);
         fixture.wait_for_archive(&node);
         drop(node);
-        fs::copy(fixture.path("data/keys"), fixture.path("keys")).expect("keys are kept elsewhere");
+        fixture.keep_keys();
         fs::remove_dir_all(fixture.path("data")).expect("the disk is gone");
         fixture
+    }
+
+    /// Copies the key file of `data` and its default key store to where [`Self::restore`] looks for them.
+    pub fn keep_keys(&self) {
+        fs::copy(self.path("data/keys"), self.path("keys")).expect("the key file is copied");
+        if self.path("data/account-keys").exists() {
+            let mut copy = std::process::Command::new("cp");
+            harness::binary::run_checked(
+                copy.args(["-a", "data/account-keys", "."])
+                    .current_dir(self.path("")),
+            );
+        }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -256,7 +268,11 @@ fn two_of_three_key_shares_and_the_archive_are_enough_to_restore() {
         shares[0].replace('-', " ")
     );
     fs::write(&shares_file, two_shares).expect("the file is written");
-    assert_eq!(unpack().json()[0]["files"], 2);
+    assert_eq!(
+        unpack().json()[0]["files"],
+        2 + 256,
+        "with the objects of the key store"
+    );
     unpack().assert_fails(1, &["--out", "already exists"]);
     let restored_secret = fs::read_to_string(fixture.path("out/files/secrets/owner"));
     assert_eq!(restored_secret.expect("the file is restored"), "a password");
@@ -414,7 +430,9 @@ fn a_test_restore_never_reaches_the_archive_and_neither_does_an_empty_ledger() {
 fn a_key_that_was_revoked_after_the_target_stays_revoked() {
     let fixture = ArchiveFixture::new();
     let node = fixture.serve("data");
-    fs::copy(fixture.path("data/keys"), fixture.path("keys")).expect("the key file is copied");
+    // The node has its account keys once it answers.
+    node.get("/status");
+    fixture.keep_keys();
     let mut init = shanraq();
     init.args(["access", "init", "--json", "--key-file"])
         .arg(fixture.path("keys"));

@@ -27,7 +27,7 @@ impl Ledger {
             node.run_ok(&format!("account create --id {id} --ledger 1 --code 1"));
         }
         drop(node);
-        fs::copy(ledger.fixture.path("data/keys"), ledger.fixture.path("keys")).unwrap();
+        ledger.fixture.keep_keys();
         eventually(|| {
             ledger.book();
             ledger.back_up()

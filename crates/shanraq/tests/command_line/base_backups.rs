@@ -56,7 +56,7 @@ fn a_served_restore_starts_from_a_base_backup_and_backups_are_named_and_expired(
         std::thread::sleep(Duration::from_millis(10));
     }
     drop(node);
-    fs::copy(fixture.path("data/keys"), fixture.path("keys")).expect("the key file is copied");
+    fixture.keep_keys();
     while !create_backup(&fixture)["point"].is_string() {
         // The node stopped before its index caught up with its snapshot. That takes a while on a busy
         // machine.
@@ -119,7 +119,7 @@ fn a_legal_hold_reaches_an_expiry_and_outlasts_a_restore_to_before_its_release()
     eventually(|| !is_held());
 
     fixture.wait_for_archive(&node);
-    fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    fixture.keep_keys();
     let restored = fixture.restore("restored", &["--test", "--height", height.as_str().unwrap()]);
     assert_eq!(
         restored.json()[0]["restrictions_kept"],

@@ -59,7 +59,7 @@ impl TestLedger {
                 .any(is_snapshot)
         });
         drop(node);
-        fs::copy(fixture.path("data/keys"), fixture.path("keys")).expect("the key file is copied");
+        fixture.keep_keys();
         let ledger = Self {
             fixture,
             transfer_positions: transfers,

@@ -274,7 +274,7 @@ fn a_served_restore_enforces_the_permissions_of_that_time() {
     let fixture = ArchiveFixture::new();
     let node = fixture.serve("data");
     node.run_ok("account create --id 2 --ledger 1 --code 1");
-    fs::copy(fixture.path("data/keys"), fixture.path("keys")).expect("the key file is copied");
+    fixture.keep_keys();
     // `access init` saves the key in a private file.
     let key = fixture.path("key");
     let mut init = shanraq();

@@ -16,6 +16,7 @@ mod compliance;
 mod damage;
 mod damaged_archives;
 mod data_keys;
+mod default_key_store;
 mod directories;
 mod discarded;
 mod doctor;

@@ -12,6 +12,8 @@ use std::fs;
 use std::path::PathBuf;
 
 const ERASE: &str = "person erase --owner 77 --reference R-1 --now --yes --json";
+/// A node whose shards run in other processes has no default store, and does not turn privacy on.
+const WITHOUT_DEFAULT: &str = "[shard]\nnumber = 0\nadvertise = '127.0.0.1:9'\n";
 
 fn directory_table(fixture: &ArchiveFixture) -> String {
     format!("[privacy]\nkey_store = {:?}\n", fixture.path("store"))
@@ -55,10 +57,6 @@ fn store_contents(fixture: &ArchiveFixture) -> BTreeMap<PathBuf, Vec<u8>> {
         .collect()
 }
 
-fn keep_data_keys(fixture: &ArchiveFixture) {
-    fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
-}
-
 #[test]
 #[ignore = "slow: runs the binary"]
 fn no_restore_brings_erased_text_back_or_destroys_a_key_and_proofs_still_verify() {
@@ -72,7 +70,7 @@ fn no_restore_brings_erased_text_back_or_destroys_a_key_and_proofs_still_verify(
     node.run_ok("privacy enable");
     node.run_ok("audit enable");
     fill(&node);
-    keep_data_keys(&fixture);
+    fixture.keep_keys();
     fs::write(file("log.key"), node.run_ok("audit key").stdout).unwrap();
     fs::write(file("checkpoint"), node.run_ok("audit checkpoint").stdout).unwrap();
     let checkpoint = format!("--checkpoint {}", file("checkpoint"));
@@ -117,7 +115,9 @@ fn no_restore_brings_erased_text_back_or_destroys_a_key_and_proofs_still_verify(
     assert!(status.code == 2 && status.stdout.contains("suit"), "{status:?}");
     assert!(status.stdout.contains("`archive.retention`"), "{status:?}");
 
-    fixture.restore("earlier", &["--after-transfer", "12"]).json();
+    fixture
+        .restore("earlier", &["--after-transfer", "12", "--key-store", &store])
+        .json();
     let node = fixture.serve_with("earlier", &table);
     assert_eq!(names(&node), ["erased", "Lindqvist"]);
     let erase_other = ERASE.replace("77", "88");
@@ -146,12 +146,12 @@ fn no_restore_brings_erased_text_back_or_destroys_a_key_and_proofs_still_verify(
 #[ignore = "slow: runs the binary"]
 fn a_restore_to_before_privacy_was_enabled_still_suppresses_old_text() {
     let fixture = ArchiveFixture::new();
-    let node = fixture.serve_with("data", &directory_table(&fixture));
+    let node = fixture.serve_with("data", &format!("{}{WITHOUT_DEFAULT}", directory_table(&fixture)));
     fill(&node);
     node.run_ok("privacy enable");
     assert_eq!(node.run_ok(ERASE).json()["status"], "suppressed");
     fixture.wait_for_archive(&node);
-    keep_data_keys(&fixture);
+    fixture.keep_keys();
     let store = fixture.path("store").display().to_string();
     let view = fixture.serve_restored(&["--after-transfer", "2", "--key-store", &store]);
     assert_eq!(names(&view), ["erased", "Lindqvist"]);
@@ -170,7 +170,7 @@ fn money_survives_the_loss_of_the_key_store_and_an_old_copy_of_it_brings_no_key_
     let fixture = ArchiveFixture::new();
     let table = directory_table(&fixture);
     fixture
-        .serve("data")
+        .serve_with("data", WITHOUT_DEFAULT)
         .run("privacy enable")
         .assert_fails(1, &["KEY-0020"]);
     let node = fixture.serve_with("data", &table);
@@ -274,7 +274,7 @@ fn a_refused_card_number_reaches_neither_the_journal_nor_the_audit_records_nor_t
             .contains("searchAccounts")
     });
     fixture.wait_for_archive(&node);
-    keep_data_keys(&fixture);
+    fixture.keep_keys();
     let list = fixture.path("list").display().to_string();
     fixture
         .restore("copy", &["--test", "--height", "1", "--discarded", &list])
@@ -317,7 +317,7 @@ fn a_restore_that_cannot_read_later_holds_holds_everything() {
     let node = fixture.serve_with("data", &table);
     node.run_ok("privacy enable");
     fill(&node);
-    keep_data_keys(&fixture);
+    fixture.keep_keys();
     fixture.wait_for_archive(&node);
     node.run_ok(&format!(
         "keys rotate --key-file {}",

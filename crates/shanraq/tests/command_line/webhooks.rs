@@ -284,7 +284,7 @@ fn a_restore_keeps_later_removals_and_rotations_but_no_later_webhook() {
     add("later");
     fixture.wait_for_archive(&node);
     drop(node);
-    std::fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    fixture.keep_keys();
     fixture.restore("rehearsal", &["--test"]).json();
     let mut serve = harness::node::serve_command(&fixture.path("rehearsal"));
     std::fs::write(fixture.path("rehearsal.toml"), &config).unwrap();
@@ -305,6 +305,19 @@ fn a_restore_keeps_later_removals_and_rotations_but_no_later_webhook() {
     node.run_ok("webhook test 1");
     let delivery = endpoint.deliveries().pop().unwrap();
     assert!(delivery.is_signed_with(&secret) && !delivery.is_signed_with(&leaked));
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_dead_endpoint_is_a_problem_until_it_is_removed() {
+    let endpoint = Endpoint::listen();
+    let (_directory, node) = ledger(&[&endpoint]);
+    secret_of(&node, &format!("add {}", endpoint.origin));
+    endpoint.respond_with("500 Internal Server Error");
+    book(&node, [1]);
+    eventually(|| node.has_problem("NOD-0059"));
+    node.run_ok("webhook remove 1");
+    eventually(|| !node.has_problem("NOD-0059"));
 }
 
 #[test]

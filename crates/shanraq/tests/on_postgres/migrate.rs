@@ -179,7 +179,7 @@ fn a_ledger_is_restored_from_its_archive_into_postgresql_to_a_chosen_transfer() 
         "--to-password-file",
         path_str(&fixture.path("password")),
     ]);
-    restore.args(["--after-transfer", "104"]);
+    restore.args(["--after-transfer", "104", "--without-names"]);
     assert_eq!(run_json(&mut restore)[0]["left_out_blocks"], 5);
     let second_error = expect_failure(&mut restore);
     assert!(

@@ -163,7 +163,7 @@ fn tables_on_a_separate_server_are_refused_or_rebuilt_after_a_restore_to_an_earl
     for line in [
         format!("backup create --to file://{folder}archive --dir {folder}embedded"),
         format!(
-            "restore --from file://{folder}archive --key-file {folder}keys --after-transfer 149 --durability local \
+            "restore --from file://{folder}archive --key-file {folder}keys --after-transfer 149 --without-names --durability local \
              --to postgresql://test_writer@127.0.0.1:{port}/{DATABASE} --to-password-file {folder}password"
         ),
     ] {

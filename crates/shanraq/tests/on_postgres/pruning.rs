@@ -148,6 +148,7 @@ fn a_pruned_ledger_keeps_its_history_and_pays_without_its_archives() {
         &fixture,
         &format!("restore --from {archive} --key-file keys --to restored"),
     );
+    fs::remove_file(path("restored/was-archived")).unwrap();
     assert_eq!(fixture.serve_embedded("restored").credited_total(), "405");
     let source = format!("--from {database} --from-password-file password --from-config config.toml");
     run(

@@ -186,6 +186,9 @@ fn create(args: &BackupArgs, directory: &Path, key_file: &Path, archive_url: &st
     let repaired_blocks = fill_gaps(&store, &*blocks, &keys, &mut uploaded)?;
     // The lock proves that no node has written since the last block.
     archiver.record_completeness(SystemClock::after(blocks.read(blocks.head())?.timestamp).trusted_now())?;
+    if shard_of(directory) == 0 {
+        backup::key_store_copy::update_beside(&store, &ledger_name(&*blocks)?, key_file, &keys)?;
+    }
     let base_backup =
         base_backups::store_base_backup(&store, &*blocks, &NodeOptions::new(directory), &keys, |_| true)?;
     Ok(json!({

@@ -2,10 +2,12 @@
 
 use crate::output;
 use anyhow::{Context, Result, anyhow, bail};
-use archive::{ArchiveLocation, Chain, KeyShares, RecoveryBundle, RecoveryKey, Store, ledger_name};
+use archive::{Chain, KeyShares, RecoveryBundle, RecoveryKey, Store, ledger_name};
 use backup::archive_store::StoreArgs;
 use backup::archive_timeline::non_empty_timelines;
+use backup::key_store_copy::{self, KeyStoreCopies};
 use backup::restore_target::read_keys;
+use backup::settings::BackupSettings;
 use clap::Args;
 use node::Node;
 use serde_json::json;
@@ -53,7 +55,7 @@ pub struct UnpackArgs {
     /// A file with the recovery key, or with the required number of its shares, one per line.
     #[arg(long)]
     recovery_key_file: PathBuf,
-    /// The directory to create. The data keys are written to `keys` inside it.
+    /// The directory to create. The data keys are written to `keys` inside it, and the account keys to `account-keys`.
     #[arg(long)]
     out: PathBuf,
 }
@@ -66,14 +68,23 @@ fn bundle_of(keys: &KeyRing) -> RecoveryBundle {
     )])
 }
 
-/// Stores a bundle of a running node's keys, unless its archive has one. Returns the new bundle's recovery key.
-pub fn create_first(location: &ArchiveLocation, node: &Node) -> Result<Option<String>> {
-    let (store, ledger) = (Store::open(location)?, ledger_name(&*node.journal_reader())?);
-    if store.newest_bundle_time_ms(&ledger)?.is_some() {
+/// Stores a bundle of a running node's keys, unless a recovery key already opens its archive. Returns the new recovery key.
+pub fn create_first(settings: &BackupSettings, node: &Node) -> Result<Option<String>> {
+    let (copies, set) = (
+        KeyStoreCopies::new(settings, node),
+        node.controls().privacy().keys().map(|it| it.id),
+    );
+    if copies.update(set)? {
         return Ok(None);
     }
-    let recovery_key = RecoveryKey::generate();
-    store.upload_bundle(&ledger, &recovery_key, &bundle_of(node.keys()), node.keys())?;
+    let (ledger, recovery_key) = (ledger_name(&*node.journal_reader())?, RecoveryKey::generate());
+    for location in settings.archive.locations() {
+        Store::open(location)?.upload_bundle(&ledger, &recovery_key, &bundle_of(node.keys()), node.keys())?;
+    }
+    // The key must be shown even if this fails, and the node tries again.
+    if let Err(error) = copies.update(set) {
+        eprintln!("warning: the archive has no copy of the account keys yet: {error:#}");
+    }
     Ok(recovery_key.split(1, 1).pop())
 }
 
@@ -105,7 +116,7 @@ pub fn create(args: &CreateBundleArgs, store_args: &StoreArgs, json: bool) -> Re
         shares.iter().for_each(|line| println!("{line}"));
         eprintln!("stored {file_count} files; {threshold} of these key shares are needed to decrypt them");
     }
-    Ok(())
+    key_store_copy::update_beside(&store, &ledger, &args.key_file, &keys)
 }
 
 /// The keys must decrypt the most recently written timeline. An abandoned timeline may use different keys.

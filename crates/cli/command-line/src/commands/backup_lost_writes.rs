@@ -50,7 +50,7 @@ pub fn run(args: &LostWritesArgs, store: &StoreArgs, json: bool) -> Result<()> {
         store.clone(),
         &loss.ledger()?,
     );
-    let transfers = loss.write_list(&args.key_store.cipher(keys)?, &args.out)?;
+    let transfers = loss.write_list(&args.key_store.or_beside(&args.key_file).cipher(keys)?, &args.out)?;
     crate::output::print(
         &[serde_json::json!({ "file": args.out, "transfers": transfers })],
         json,

@@ -11,8 +11,8 @@ use storage::KeyRing;
 /// Where the account keys are.
 #[derive(Debug, Args)]
 pub struct KeyStoreArgs {
-    /// The store of the account keys, if the ledger uses privacy: a directory, or https://HOST:PORT/MOUNT/NAME in
-    /// Vault. SHANRAQ_VAULT_TOKEN_FILE and SHANRAQ_VAULT_CA_FILE name Vault's credentials.
+    /// The store of the account keys: a directory, or https://HOST:PORT/MOUNT/NAME in Vault. SHANRAQ_VAULT_TOKEN_FILE and
+    /// SHANRAQ_VAULT_CA_FILE name Vault's credentials. Default: `account-keys` beside the key file.
     #[arg(long, value_name = "LOCATION", env = "SHANRAQ_KEY_STORE")]
     pub key_store: Option<String>,
 }
@@ -25,6 +25,15 @@ impl KeyStoreArgs {
             .as_deref()
             .map(|location| key_providers::open_key_store(location, BTreeMap::new()));
         store.transpose().context("--key-store")
+    }
+
+    /// Chooses the default store beside the key file, if there is one and no other is named.
+    pub fn or_beside(&self, key_file: &std::path::Path) -> Self {
+        let default = account_keys::DirectoryStore::beside(key_file);
+        let default = default.exists().then(|| default.display().to_string());
+        Self {
+            key_store: self.key_store.clone().or(default),
+        }
     }
 
     /// Overrides the location in a node's configuration.

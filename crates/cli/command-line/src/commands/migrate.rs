@@ -338,7 +338,7 @@ fn compare_chains(
         require_same_hash(block.hash, target_block.context("--to")?.hash, block.height)?;
         history.add(&block);
         if block.entries.iter().any(enables_privacy) {
-            bar.suspend(|| eprintln!("note: this ledger uses privacy. Set `privacy.key_store` to its key store on every new node, or payments with text are refused"));
+            bar.suspend(|| eprintln!("note: this ledger uses privacy. Unless a standalone node finds `account-keys` beside its key file, set `privacy.key_store` to its key store on every new node, or payments with text are refused"));
         }
         bar.set_position(block.height.0);
     }

@@ -153,7 +153,7 @@ pub fn run(args: &PrivacyArgs) -> Result<bool> {
                 "privacy is on, but the node cannot load the keys; see `shanraq privacy status`"
             );
             eprintln!(
-                "Back up the key store, apart from the archive: without it, no customer text can be read."
+                "Without the key store, no customer text can be read. The archive has a copy of only the default one."
             );
             status
         }

@@ -42,11 +42,14 @@ pub struct RestoreArgs {
     line: TimelineArgs,
     #[command(flatten)]
     until: RestorePointArgs,
-    /// The ledger's data key file. It is copied next to the restored ledger.
+    /// The ledger's data key file. It is copied next to the restored ledger, and so is `account-keys` beside it.
     #[arg(long)]
     key_file: PathBuf,
     #[command(flatten)]
     key_store: super::key_store::KeyStoreArgs,
+    /// Restore even if the account keys are not at hand. Names and other customer text are unreadable until the node gets them.
+    #[arg(long, requires = "to")]
+    without_names: bool,
     /// The destination: a directory, or `postgresql://user@host:port/database` for a member of
     /// `shanraq_writer`.
     #[arg(long, required_unless_present_any = ["discarded", "serve", "dry_run"])]
@@ -157,13 +160,15 @@ pub fn run(args: &RestoreArgs) -> Result<()> {
 
 fn restore(args: &RestoreArgs) -> Result<()> {
     let started = Instant::now();
+    let key_store = args.key_store.or_beside(&args.key_file);
     let options = RestoreOptions {
         from: &args.from,
         store: &args.store,
         timeline: &args.line,
         until: args.until.point(),
         key_file: &args.key_file,
-        open_cipher: &|keys| args.key_store.cipher(keys),
+        open_cipher: &|keys| key_store.cipher(keys),
+        needs_default_key_store: args.key_store.key_store.is_none() && !args.test && !args.without_names,
         to: args.to.as_deref(),
         shard_to: &args.shard_to,
         to_password_file: args.to_password_file.as_deref(),
@@ -179,7 +184,7 @@ fn restore(args: &RestoreArgs) -> Result<()> {
         let Source { keys, parts } = Source::open(&options, &print_notice)?;
         return server::point_in_time::serve(
             parts,
-            (keys, args.key_store.open()?),
+            (keys, key_store.open()?),
             args.listen,
             |address, node| announce(args.json, address, &Config::default(), node),
         );
@@ -236,7 +241,7 @@ fn remaining_steps(options: &RestoreOptions<'_>, outcome: &RestoreReport) -> Vec
     if options.discarded.is_none() && outcome.plan.waiting > 0 {
         steps.push("write the replay list as the note above says, and replay it; or give it up: `shanraq transfer replay --waive`".to_owned());
     }
-    if outcome.plan.has_privacy() {
+    if outcome.plan.key_set().is_some() {
         steps.push("let erasures destroy keys again: `shanraq privacy adopt`".to_owned());
     }
     steps.push(format!("check `shanraq status`, let clients connect, and add `--timeline {timeline}` to scheduled backup commands"));

@@ -185,9 +185,8 @@ pub fn run(args: &UpArgs) -> Result<bool> {
     };
     // Nothing that can fail comes between this and the output, which is the key's only copy.
     match config
-        .archive
-        .as_ref()
-        .map(|it| super::backup_bundle::create_first(&it.place, &node))
+        .backup_settings()?
+        .map(|it| super::backup_bundle::create_first(&it, &node))
     {
         Some(Ok(key)) => result.recovery_key = key,
         Some(Err(error)) => eprintln!("warning: cannot check or create the recovery bundle: {error:#}"),

@@ -24,6 +24,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, Weak, mpsc};
 
+/// A file in the data directory of a ledger that must not start without an archive.
+pub const ARCHIVED_MARKER: &str = "was-archived";
+
 /// Archives what a node writes, for as long as it is the writer.
 #[derive(Clone)]
 pub struct Archiving {
@@ -120,6 +123,9 @@ impl Archiving {
         ))?;
         tasks.spawn(uploading::MergeTask::new(shared.clone(), merge_receiver))?;
         tasks.spawn(uploading::UploadTask::new(shared.clone(), merge_sender))?;
+        if settings.is_self_contained {
+            crate::key_store_copy::KeyStoreCopies::new(settings, node).maintain(node, tasks)?;
+        }
         Ok(Self { shared })
     }
 

@@ -354,7 +354,8 @@ impl Plan {
             }
         }
         if latest.keys().is_some() && loss.cause != GapCause::Salvage {
-            self.warnings.push("customer text needs the key store, and the ledger destroys no key until `shanraq privacy adopt`".to_owned());
+            self.warnings
+                .push("the ledger destroys no account key until `shanraq privacy adopt`".to_owned());
         }
     }
 
@@ -433,9 +434,9 @@ impl Plan {
         self.writer.0
     }
 
-    /// Whether the ledger has account keys.
-    pub fn has_privacy(&self) -> bool {
-        self.state.controls.privacy().keys().is_some()
+    /// The id of the ledger's account keys, if it has any.
+    pub fn key_set(&self) -> Option<u32> {
+        self.state.controls.privacy().keys().map(|it| it.id)
     }
 
     /// Describes the plan for the operator, one change per line.

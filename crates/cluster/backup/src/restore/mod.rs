@@ -19,6 +19,7 @@ use crate::restore_target::{
 };
 use crate::shard_set::ShardHistory;
 use crate::timestamp::format_timestamp;
+use account_keys::{AccountKeys, DirectoryStore};
 use anyhow::{Context, Result, anyhow, bail};
 use archive::{ArchiveError, Archiver, Chain, Store};
 use controls_state::recovery::GapCause;
@@ -41,6 +42,8 @@ pub struct RestoreOptions<'a> {
     pub key_file: &'a Path,
     /// Called only when the replay list is written.
     pub open_cipher: &'a dyn Fn(KeyRing) -> Result<MetadataCipher>,
+    /// Whether a ledger with account keys is refused unless the default store beside the key file has them.
+    pub needs_default_key_store: bool,
     /// A directory or a PostgreSQL URL. Without it, no ledger is written.
     pub to: Option<&'a str>,
     /// The destinations of the added shards, by number. If empty, they are kept with shard 0.
@@ -136,6 +139,12 @@ pub fn run(options: &RestoreOptions<'_>, notify: Notify<'_>) -> Result<RestoreRe
     }
     let planned = plan_loss(options, &parts, &keys, copy.as_ref().map(|it| &it.governance))?;
     let plan = &planned.plan;
+    if let Some(set) = plan
+        .key_set()
+        .filter(|_| copy.is_some() && options.needs_default_key_store)
+    {
+        require_account_keys(options.key_file, set)?;
+    }
     let mut timeline = None;
     let head = match copy.zip(locations.as_deref()) {
         Some((copy, locations)) => {
@@ -194,6 +203,15 @@ pub fn run(options: &RestoreOptions<'_>, notify: Notify<'_>) -> Result<RestoreRe
         discarded_transfers,
         plan: planned.plan,
     })
+}
+
+fn require_account_keys(key_file: &Path, set: u32) -> Result<()> {
+    let store = DirectoryStore::new(DirectoryStore::beside(key_file));
+    let loaded = AccountKeys::new(Some(Arc::new(store)), "").synchronize(set, &[], &[], false);
+    loaded.context(
+        "--key-file: names and other customer text need the account keys. Use the key file in the data directory or in an \
+         unpacked bundle, which has `account-keys` beside it; or name the ledger's store with --key-store; or restore --without-names",
+    )
 }
 
 /// Writes the replay list, and returns the number of its transfers.
@@ -419,6 +437,12 @@ fn finish(
             true => FileSystem.replace(&marker, b"").context("--test")?,
             false if marker.exists() => FileSystem.remove(&marker).context("--to")?,
             false => {}
+        }
+        // Only an archiving node keeps the original from writing too.
+        if !options.test {
+            FileSystem
+                .replace(&directory.join(crate::archiving::ARCHIVED_MARKER), b"")
+                .context("--to")?;
         }
     }
     let (blocks, _lock) = target.finish(keys)?;

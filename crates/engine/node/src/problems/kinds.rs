@@ -186,3 +186,20 @@ pub const INDEX_DAMAGED: ProblemKind = ProblemKind {
     grace_s: 0,
     remedy: "Stop the node, delete `history/` in its data directory, and start it. It rebuilds the index from the journal.",
 };
+
+pub const NO_BUNDLE: ProblemKind = ProblemKind {
+    code: "NOD-0058",
+    title: "the archive cannot be restored without this node's disk",
+    effect: Reported,
+    // A setup makes the bundle after the first upload.
+    grace_s: 600,
+    remedy: "Run `shanraq backup bundle` on this machine, and keep the recovery key elsewhere.",
+};
+
+pub const WEBHOOK_FAILING: ProblemKind = ProblemKind {
+    code: "NOD-0059",
+    title: "a webhook gets no events",
+    effect: Reported,
+    grace_s: 20,
+    remedy: "See `shanraq webhook list`, and repair or remove the endpoint.",
+};

@@ -61,6 +61,8 @@ pub struct ApiConfig {
     pub requires_owner: bool,
     /// Whether the writer turns the audit trail on if nobody has ever set it. Default: false.
     pub enables_audit: bool,
+    /// Whether the node gives a ledger without account keys a set before it serves. Default: false.
+    pub enables_privacy: bool,
     /// If the node exports history as Parquet: set once the audit trail says so, or is off. Default: it does not.
     pub is_export_audited: Option<Arc<std::sync::atomic::AtomicBool>>,
     /// The archive's place for offline audit records. A writer collects them, and a read-only view leaves its own there.
@@ -109,6 +111,7 @@ impl Default for ApiConfig {
             is_read_only: false,
             requires_owner: true,
             enables_audit: false,
+            enables_privacy: false,
             is_export_audited: None,
             audit_dropbox: None,
             console: None,

@@ -72,6 +72,16 @@ fn all_problems(state: &ApiState) -> Vec<Problem> {
             )
         }),
     );
+    let failing = state
+        .deliveries
+        .logs()
+        .values()
+        .filter(|it| it.problem.is_some())
+        .count();
+    list.set(
+        &problems::WEBHOOK_FAILING,
+        (failing > 0).then(|| format!("deliveries fail for {failing} of the webhooks")),
+    );
     let failures = state.config.tasks.failures(Instant::now());
     list.set(
         &problems::TASK_FAILING,

@@ -60,6 +60,7 @@ impl Controls {
     ) -> Result<(), AuthError> {
         let service = self.privacy_service(request)?;
         self.require_rules(ledger::PRIVACY_SINCE)?;
+        let _enabling = self.enabling_privacy.lock().await;
         match self
             .await_read(request.deadline, service.prepare_keys(replaces_lost_keys))
             .await?

@@ -63,6 +63,38 @@ impl Controls {
         });
     }
 
+    /// Gives the ledger account keys, so that no new name is stored without one. A standalone node has done so when this returns,
+    /// unless it cannot write. A cluster's writer does it once the ledger has the current defaults.
+    pub async fn start_privacy(&self, tasks: &mut AsyncTasks) {
+        if !self.is_in_cluster {
+            _ = tokio::time::timeout(START_TIMEOUT, self.enable_privacy_if_due()).await;
+        }
+        if self.node.controls().privacy().keys().is_none() {
+            let schedule = Schedule {
+                error_code: Some("PRV-0001"),
+                ..Schedule::new("privacy-setup", CHECK_INTERVAL)
+            };
+            tasks.spawn(schedule, self.clone(), |gateway| {
+                Box::pin(gateway.enable_privacy_if_due())
+            });
+        }
+    }
+
+    async fn enable_privacy_if_due(&self) -> anyhow::Result<()> {
+        let _enabling = self.enabling_privacy.lock().await;
+        let is_due = || {
+            let is_off = self.node.controls().privacy().keys().is_none();
+            is_off && !self.awaits_upgrade() && self.node.status().writable
+        };
+        if is_due()
+            && let Some(setting) = self.privacy.prepare_keys(false).await?.filter(|_| is_due())
+        {
+            self.submit_as_system(Action::Set(controls_state::Setting::Privacy(setting)))
+                .await?;
+        }
+        Ok(())
+    }
+
     async fn upgrade(&self) -> Result<(), AuthError> {
         if !self.is_in_cluster && self.node.rules_version() < RULES_VERSION {
             self.activate_own_rules().await?;

@@ -15,7 +15,7 @@ pub use shard::ShardConfig;
 use crate::certificate_expiry::CertificateExpiry;
 use crate::component_cpu::ComponentCpu;
 use access_state::{Access, Change, KeyVerifier, first_administrator_changes};
-use account_keys::KeyStore;
+use account_keys::{DirectoryStore, KeyStore};
 use anyhow::{Context, Result, bail};
 use api::{LiveBounds, RelyingParty, RequestBounds};
 use backup::archiving::ArchiveConfig;
@@ -396,10 +396,24 @@ impl Config {
         archive.check()
     }
 
-    /// Opens the key store, without contacting it. Whatever backs up the ledger must not copy its keys.
+    /// Whether all of the ledger is on this node's disk, so that its account keys can be there too.
+    pub(crate) fn is_self_contained(&self) -> bool {
+        let is_embedded = self.shard.as_ref().is_some_and(|it| it.embedded_in.is_some());
+        (self.embeds_shards() || is_embedded) && self.journal.postgres.is_none()
+    }
+
+    /// The directory of the store that the node uses unless the configuration names one.
+    pub(crate) fn default_key_store(&self) -> PathBuf {
+        let key_file = self.node.key_file.clone();
+        DirectoryStore::beside(&key_file.unwrap_or_else(|| self.node.directory.join("keys")))
+    }
+
+    /// Opens the key store, without contacting it. Whatever backs up the ledger must not copy the keys of a named one.
     fn key_store(&self) -> Result<Option<Arc<dyn KeyStore>>> {
         let Some(privacy) = &self.privacy else {
-            return Ok(None);
+            let directory = absolute_path(&self.default_key_store());
+            let is_used = self.is_self_contained() || directory.exists();
+            return Ok(is_used.then(|| Arc::new(DirectoryStore::new(directory)) as _));
         };
         let store = key_providers::open_key_store(&privacy.key_store, privacy.vault_settings())?;
         let locations = self.archive.iter().flat_map(|it| it.locations());
@@ -479,6 +493,8 @@ impl Config {
             postgres: self.postgres_options()?,
             config_file: self.file.clone(),
             embedded_in: self.shard.as_ref().and_then(|it| it.embedded_in.clone()),
+            is_self_contained: self.is_self_contained() && self.shard_number() == 0,
+            default_key_store: self.privacy.is_none().then(|| self.default_key_store()),
         }))
     }
 
@@ -489,6 +505,9 @@ impl Config {
             true => ApiCallers::Clients,
         };
         api::ApiConfig {
+            enables_privacy: (self.is_self_contained() || self.cluster.is_some() && self.privacy.is_some())
+                && self.shard_number() == 0
+                && !crate::shard_copy::is_test_restore(self),
             enables_audit: self.access.enable_audit && self.shard_number() == 0,
             bounds: Arc::new(LiveBounds::new(&RequestBounds {
                 default_timeout_ms: self.server.default_timeout_ms,

@@ -31,6 +31,9 @@ fn read(fixture: &ArchiveFixture, name: &str) -> String {
 /// Copies the node's key file to `name`, and returns that path.
 fn copy_key_file(fixture: &ArchiveFixture, name: &str) -> String {
     fs::copy(fixture.path("data/keys"), fixture.path(name)).unwrap();
+    if name == "keys" {
+        fixture.keep_keys();
+    }
     fixture.path(name).display().to_string()
 }
 

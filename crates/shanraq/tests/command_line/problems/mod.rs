@@ -40,7 +40,7 @@ impl Scene {
             assert_eq!(node.pay(id..id + 1), ["created"]);
         }
         files.wait_for_archive(&node);
-        fs::copy(files.path("data/keys"), files.path("keys")).unwrap();
+        files.keep_keys();
         Self { node, files }
     }
 

@@ -61,7 +61,7 @@ fn a_restore_has_the_whole_request_and_no_later_payment() {
     assert_eq!(send(&node, "", &salaries), ["created"; 3]);
     assert_eq!(send(&node, "", &[ids.transfer(20, [0, 1], 100)]), ["created"]);
     let paid_at_ns = number(&node.get(&format!("/v1/transfers/{}", ids.on(0, 20)))["timestamp"]);
-    std::fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    fixture.keep_keys();
     let now = jiff::Timestamp::now().to_string();
     eventually(|| fixture.restore("latest", &["--test", "--at", &now]).code == 0);
     drop(node);
@@ -91,7 +91,7 @@ fn a_restore_resumes_after_it_has_copied_a_shard_or_finished_one() {
         assert_eq!(send(&node, "", &[ids.transfer(id, [0, 1], 1)]), ["created"]);
     }
     let paid_at_ns = number(&node.get(&format!("/v1/transfers/{}", ids.on(0, 12)))["timestamp"]);
-    std::fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    fixture.keep_keys();
     let now = jiff::Timestamp::now().to_string();
     eventually(|| fixture.restore("latest", &["--test", "--at", &now]).code == 0);
     drop(node);
@@ -171,7 +171,7 @@ fn no_target_splits_a_request_with_several_homes_or_with_votes() {
     let parts = [ids.on(0, 20), ids.on(0, 21), ids.on(2, 22)];
     let last_ns = parts.iter().map(|id| booked_at(id)).max().unwrap();
     let first = parts.iter().min_by_key(|id| booked_at(id)).unwrap();
-    std::fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    fixture.keep_keys();
     let now = jiff::Timestamp::now().to_string();
     eventually(|| fixture.restore("latest", &["--test", "--at", &now]).code == 0);
     drop(node);

@@ -20,7 +20,7 @@ fn every_copy_has_all_shards_and_a_missing_shard_is_named() {
             ["created"]
         );
     }
-    fs::copy(file("data/keys"), file("keys")).unwrap();
+    fixture.keep_keys();
     let moved = |node: &Node| node.get("/v1/ledgers/1/trial-balance")["totals"]["credits_posted"].clone();
     let now = jiff::Timestamp::now().to_string();
     eventually(|| fixture.restore("latest", &["--test", "--at", &now]).code == 0);

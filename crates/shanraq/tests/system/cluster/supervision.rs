@@ -43,7 +43,7 @@ pub fn assert_every_address_responds(address_lines: &[String]) {
             "Prometheus" => (fetch(address), "<title>Prometheus"),
             "metrics" => (fetch(address), "haproxy_"),
             "login" => (fetch(address), "<form"),
-            "API" => (fetch(&format!("http://{address}/status")), "epoch"),
+            "API" => (fetch(&format!("http://{address}/openapi.json")), "/v1/transfers"),
             "primary" | "replicas" | "pooled" => {
                 let (host, port) = address.split_once(':').unwrap();
                 let script = "until pg_isready --host \"$0\" --port \"$1\"; do sleep 0.1; done";

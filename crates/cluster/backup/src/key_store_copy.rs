@@ -2,7 +2,7 @@
 
 use crate::settings::BackupSettings;
 use account_keys::{AccountKeys, DEFAULT_DIRECTORY, DirectoryStore, KeySet};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use archive::{ArchiveLocation, RecoveryBundle, Store, ledger_name};
 use journal::BlockReader;
 use node::Node;
@@ -15,14 +15,22 @@ use std::time::{Duration, Instant};
 use storage::KeyRing;
 
 const TICK: Duration = Duration::from_millis(200);
-/// A command that makes a bundle beside the store adds its copy at once, and so does an erasure.
+/// How often the node looks for a new bundle, and repeats a failed attempt.
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
+/// How often it replaces copies that were lost.
 const CHECK_INTERVAL: Duration = Duration::from_hours(1);
-const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Replaces the archive's copies of a set with what the directory holds. Returns whether any recovery key opens them.
-///
-/// A set that does not load is never copied, so damage replaces nothing.
-pub fn update(archive: &Store, ledger: &str, directory: &Path, set: u32) -> Result<bool> {
+/// What to do if the directory still has keys that the archive's copy has destroyed, as after a restore.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfOutdated {
+    Refuse,
+    /// An erasure must leave no copy with its keys.
+    Replace,
+}
+
+/// Replaces the archive's copies of a set with what the directory holds. A set that does not load is never copied, so damage
+/// replaces nothing.
+fn update(archive: &Store, ledger: &str, directory: &Path, set: u32, if_outdated: IfOutdated) -> Result<()> {
     let store = Arc::new(DirectoryStore::new(directory.to_owned()));
     let read = || -> Result<RecoveryBundle> {
         let objects = store.objects(&KeySet::object_prefix(set))?.into_iter();
@@ -32,28 +40,41 @@ pub fn update(archive: &Store, ledger: &str, directory: &Path, set: u32) -> Resu
     };
     // Another process may destroy keys meanwhile.
     loop {
-        let files = read()?;
-        AccountKeys::new(Some(store.clone()), "").synchronize(set, &[], &[], false)?;
+        let (files, keys) = (read()?, AccountKeys::new(Some(store.clone()), ""));
+        keys.synchronize(set, &[], &[], false)?;
+        let destroyed = keys.loaded().map_or(0, |it| it.destroyed_count());
+        let is_outdated = archive.destroyed_in_key_copies(ledger, set)? > destroyed;
         if read()? != files {
             continue;
         }
-        let current = archive.add_key_copies(ledger, set, &files)?;
+        ensure!(
+            !is_outdated || if_outdated == IfOutdated::Replace,
+            "{} still has keys that were destroyed; after a restore, run `shanraq privacy adopt`",
+            directory.display()
+        );
+        let current = archive.add_key_copies(ledger, set, destroyed, &files)?;
         archive.remove_key_copies(ledger, set, &current)?;
         if read()? == files {
-            return Ok(!current.is_empty());
+            return Ok(());
         }
     }
 }
 
-/// Like [`update`], for the set that a ledger has in the default store beside its key file, if it has one there.
+/// Copies the set that a ledger has in the default store beside its key file, if it has one there.
 pub fn update_beside(archive: &Store, ledger: &str, key_file: &Path, keys: &KeyRing) -> Result<()> {
     let directory = DirectoryStore::beside(key_file);
     let store = AccountKeys::new(
         Some(Arc::new(DirectoryStore::new(directory.clone()))),
         &keys.oldest().fingerprint(),
     );
-    if let Some(set) = store.published_id()? {
-        update(archive, ledger, &directory, set).context("the archive has no copy of the account keys")?;
+    // A set that has moved to another store leaves only its id.
+    if let Some(set) = store.published_id()?
+        && !DirectoryStore::new(directory.clone())
+            .objects(&KeySet::object_prefix(set))?
+            .is_empty()
+    {
+        update(archive, ledger, &directory, set, IfOutdated::Refuse)
+            .context("the account keys were not copied")?;
     }
     Ok(())
 }
@@ -77,27 +98,35 @@ impl KeyStoreCopies {
         }
     }
 
-    /// Returns whether every archive can be restored with a recovery key. `set` is that of the ledger, if it has one.
+    /// Returns whether every archive can be restored with its newest recovery key. `set` is that of the ledger, if it has one.
     pub fn update(&self, set: Option<u32>) -> Result<bool> {
+        set.map_or(Ok(()), |set| self.replace(set, IfOutdated::Refuse))?;
         let (ledger, mut is_restorable) = (ledger_name(&*self.blocks)?, true);
         for location in &self.archives {
             let archive = Store::open(location)?;
-            is_restorable &= match self.directory.as_ref().zip(set) {
-                Some((directory, set)) => update(&archive, &ledger, directory, set)?,
-                None => archive.newest_bundle_time_ms(&ledger)?.is_some(),
-            };
+            is_restorable &=
+                archive.newest_bundle_time_ms(&ledger)?.is_some() && !archive.lacks_key_copy(&ledger)?;
         }
         Ok(is_restorable)
     }
 
-    /// A ledger that has moved to another store still has its earlier copies.
-    fn replace(&self, set: u32) -> Result<()> {
-        if self.directory.is_some() {
-            return self.update(Some(set)).map(drop);
-        }
+    fn replace(&self, set: u32, if_outdated: IfOutdated) -> Result<()> {
         let ledger = ledger_name(&*self.blocks)?;
-        let remove = |location| Store::open(location)?.remove_key_copies(&ledger, set, &BTreeSet::new());
-        Ok(self.archives.iter().try_for_each(remove)?)
+        for location in &self.archives {
+            let archive = Store::open(location)?;
+            match &self.directory {
+                Some(directory) => update(&archive, &ledger, directory, set, if_outdated)?,
+                // The ledger may have moved here from the default store.
+                None => archive.remove_key_copies(&ledger, set, &BTreeSet::new())?,
+            }
+        }
+        Ok(())
+    }
+
+    fn newest_bundles(&self) -> Result<Vec<Option<u64>>> {
+        let ledger = ledger_name(&*self.blocks)?;
+        let newest = |location| Ok(Store::open(location)?.newest_bundle_time_ms(&ledger)?);
+        self.archives.iter().map(newest).collect()
     }
 
     /// Keeps the copies current, and lets no erasure finish while an older one is left.
@@ -105,14 +134,14 @@ impl KeyStoreCopies {
         let copies = self.clone();
         node.account_keys().replace_copies_with(Box::new(move |set| {
             copies
-                .replace(set)
+                .replace(set, IfOutdated::Replace)
                 .map_err(|error| format!("the archive keeps an older copy: {error:#}"))
         }));
         let task = CopyTask {
             copies: self,
             node: node.clone(),
-            checked_set: None,
-            next_check_at: Instant::now(),
+            polled: None,
+            checked: None,
         };
         Ok(tasks.spawn(task)?)
     }
@@ -121,31 +150,44 @@ impl KeyStoreCopies {
 struct CopyTask {
     copies: KeyStoreCopies,
     node: Node,
-    checked_set: Option<u32>,
-    next_check_at: Instant,
+    /// The key set and the number of its destructions at the last poll, and when that was.
+    polled: Option<((Option<u32>, u64), Instant)>,
+    /// The newest bundles when the archives were last found restorable, and when that was.
+    checked: Option<(Vec<Option<u64>>, Instant)>,
 }
 
 impl CopyTask {
     fn check_if_due(&mut self) {
-        let set = self.node.controls().privacy().keys().map(|it| it.id);
-        let is_due =
-            std::mem::replace(&mut self.checked_set, set) != set || self.next_check_at <= Instant::now();
+        let controls = self.node.controls();
+        let keys = (
+            controls.privacy().keys().map(|it| it.id),
+            controls.privacy().destruction_revision(),
+        );
+        if self.polled.is_some_and(|(polled, _)| polled != keys) {
+            (self.polled, self.checked) = (None, None);
+        }
         // A replaced ledger has the keys that its successor has destroyed.
-        if !is_due || self.node.problems().has(&node::problems::SUPERSEDED) {
+        let is_superseded = self.node.problems().has(&node::problems::SUPERSEDED);
+        if is_superseded || self.polled.is_some_and(|(_, at)| at.elapsed() < POLL_INTERVAL) {
             return;
         }
-        let cause = match self.copies.update(set) {
+        self.polled = Some((keys, Instant::now()));
+        let cause = match self.check(keys.0) {
             Ok(true) => None,
             Ok(false) => Some("no recovery key opens the data keys and the account keys".to_owned()),
             Err(error) => Some(format!("the account keys cannot be copied: {error:#}")),
         };
-        self.next_check_at = Instant::now()
-            + if cause.is_some() {
-                RETRY_INTERVAL
-            } else {
-                CHECK_INTERVAL
-            };
         self.node.problems().set(&NO_BUNDLE, cause);
+    }
+
+    fn check(&mut self, set: Option<u32>) -> Result<bool> {
+        let bundles = self.copies.newest_bundles()?;
+        self.checked
+            .take_if(|(checked, at)| *checked != bundles || at.elapsed() >= CHECK_INTERVAL);
+        if self.checked.is_none() && self.copies.update(set)? {
+            self.checked = Some((bundles, Instant::now()));
+        }
+        Ok(self.checked.is_some())
     }
 }
 
@@ -159,6 +201,7 @@ impl BackgroundTask for CopyTask {
     }
 
     fn finish(&mut self) {
+        self.polled = self.polled.filter(|_| self.checked.is_some());
         self.check_if_due();
     }
 }

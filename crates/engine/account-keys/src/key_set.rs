@@ -179,6 +179,12 @@ impl KeySet {
         self.trees[index].is_punctured(leaf)
     }
 
+    /// How many keys no longer exist. Of two versions of a set, the later one has more.
+    #[must_use]
+    pub fn destroyed_count(&self) -> usize {
+        self.trees.iter().map(Tree::punctured_count).sum()
+    }
+
     /// The key of each account, unless it is destroyed.
     pub(crate) fn keys(&self, accounts: &[u128]) -> Vec<Option<Seed>> {
         let cache = self.cache.read().unwrap_or_else(PoisonError::into_inner);

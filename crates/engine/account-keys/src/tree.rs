@@ -92,6 +92,10 @@ impl Tree {
         self.punctured_leaves.contains(&leaf)
     }
 
+    pub(crate) fn punctured_count(&self) -> usize {
+        self.punctured_leaves.len()
+    }
+
     /// The seed of each tree's leaf, unless it is punctured. The paths are hashed side by side.
     pub(crate) fn derive_each(leaves: &[(&Self, u64)]) -> Vec<Option<Seed>> {
         let root = |&(tree, leaf): &(&Self, u64)| Some((tree.subtree_of(leaf)?, leaf));

@@ -1,7 +1,8 @@
 //! Copies of a set of account keys, which only a recovery key opens.
 //!
 //! A node can write a copy but cannot read one, so an old archive and the data keys do not give an erased name. Each copy is
-//! `<ledger>/account-keys/<set>-<bundle>-<digest>`: an ephemeral X25519 public key, and the files in the format of a bundle.
+//! `<ledger>/account-keys/<set>-<bundle>-<destroyed keys>-<digest>`: an ephemeral X25519 public key, and the files in the format of a
+//! bundle. While there is no bundle, the object `<set>-missing` shows that a copy is needed.
 
 use crate::bundle::{decrypt_bundle, encrypt_bundle, sha256};
 use crate::recovery_key::KEY_BYTES;
@@ -37,7 +38,8 @@ fn shared_secret(own: &PrivateKey, peer: &[u8]) -> Option<[u8; KEY_BYTES]> {
 }
 
 impl Store {
-    /// Makes sure that each recent bundle has a copy of these files. Returns the names of those copies.
+    /// Makes sure that each recent bundle has a copy of these files. `destroyed` is the number of keys that they lack.
+    /// Returns the names of the objects that are current.
     ///
     /// # Errors
     /// [`ArchiveError::Store`].
@@ -48,13 +50,14 @@ impl Store {
         &self,
         ledger: &str,
         set: u32,
+        destroyed: usize,
         files: &RecoveryBundle,
     ) -> Result<BTreeSet<String>, ArchiveError> {
         let content = sha256(&serde_json::to_vec(files).expect("a map of strings serializes to JSON"));
         let (stored, mut current) = (self.key_copies(ledger, set)?, BTreeSet::new());
         for (bundle_ms, public_key) in self.bundle_public_keys(ledger)? {
             let name = format!(
-                "{}/{set:08x}-{bundle_ms:020}-{content:.16}",
+                "{}/{set:08x}-{bundle_ms:020}-{destroyed}-{content:.16}",
                 copies_folder(ledger)
             );
             let ephemeral = PrivateKey::generate(&X25519).expect("the system's random generator works");
@@ -69,7 +72,41 @@ impl Store {
             }
             current.insert(name);
         }
+        if current.is_empty() {
+            let name = format!("{}/{set:08x}-missing", copies_folder(ledger));
+            if !stored.contains(&name) {
+                self.put_new(&name, name.clone().into_bytes())?;
+            }
+            current.insert(name);
+        }
         Ok(current)
+    }
+
+    /// The most keys that any copy of a set has destroyed.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn destroyed_in_key_copies(&self, ledger: &str, set: u32) -> Result<usize, ArchiveError> {
+        let count = |name: &String| name.rsplit('/').next()?.split('-').nth(2)?.parse().ok();
+        Ok(self
+            .key_copies(ledger, set)?
+            .iter()
+            .filter_map(count)
+            .max()
+            .unwrap_or(0))
+    }
+
+    /// Whether the ledger keeps its account keys in the archive, but the newest recovery key opens none of them.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Store`].
+    pub fn lacks_key_copy(&self, ledger: &str) -> Result<bool, ArchiveError> {
+        let copies = self.list(&copies_folder(ledger))?;
+        let newest = self
+            .newest_bundle_time_ms(ledger)?
+            .map(|ms| format!("-{ms:020}-"));
+        let is_for_newest = |name: &String| newest.as_ref().is_some_and(|it| name.contains(it));
+        Ok(!copies.is_empty() && !copies.iter().any(|it| is_for_newest(&it.name)))
     }
 
     /// Removes every copy of a set, except those in `kept`.

@@ -182,8 +182,10 @@ impl Command {
             | Action::AdoptDefaults { .. }
             | Action::AuditIntents(_)
             | Action::Audit(_) => true,
-            // A node turns the audit trail on if its configuration asks for that.
-            Action::Set(Setting::Audit { .. }) => self.actor == 0,
+            // A node turns the audit trail and privacy on by itself.
+            Action::Set(
+                Setting::Audit { .. } | Setting::Privacy(crate::privacy::PrivacySetting::Enable { .. }),
+            ) => self.actor == 0,
             Action::Compliance(action) => action.is_from_system(),
             Action::Privacy(action) => action.is_from_system(),
             Action::Recovery(action) => action.is_from_system(),

@@ -144,6 +144,7 @@ fn the_keys_move_to_a_store_that_is_named_later_and_leave_no_copy() {
         "only the set's id may stay"
     );
     assert_eq!(node.run_ok(ERASE).json()["status"], "destroyed");
+    run(&fixture, "backup bundle --json --to archive --key-file data/keys").json();
     assert_eq!(key_copies(&fixture).len(), 0);
 }
 
@@ -159,4 +160,82 @@ fn a_damaged_store_does_not_replace_its_copy() {
     fs::write(tree.unwrap(), "damaged").unwrap();
     run(&fixture, "backup create --dir data --to archive").assert_fails(1, &["is damaged"]);
     assert_eq!(key_copies(&fixture), before);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_ledger_that_starts_with_an_administrator_gets_account_keys() {
+    let fixture = ArchiveFixture::new();
+    let mut serve = harness::node::serve_command(&fixture.path("data"));
+    let node = Node::start(
+        serve
+            .arg("--administrator-key-file")
+            .arg(fixture.path("administrator")),
+    );
+    let administrator = node.with_key(&fs::read_to_string(fixture.path("administrator")).unwrap());
+    assert_eq!(administrator.get("/v1/privacy")["keys_loaded"], true);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_store_from_before_an_erasure_does_not_replace_the_later_copy() {
+    let fixture = ArchiveFixture::new();
+    let node = fixture.serve("data");
+    fill(&fixture, &node);
+    fixture.keep_keys();
+    node.run_ok(ERASE);
+    fixture.wait_for_archive(&node);
+    drop(node);
+    let clean = key_copies(&fixture);
+    fixture.restore("restored", &[]).json();
+    run(&fixture, "backup create --dir restored --to archive").assert_fails(1, &["privacy adopt"]);
+    let mut node = fixture.serve("restored");
+    node.get("/status");
+    node.signal("TERM");
+    harness::deadlines::wait_for_exit(&mut node.child);
+    assert_eq!(key_copies(&fixture), clean);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn verify_fails_until_the_newest_recovery_key_opens_the_account_keys() {
+    let fixture = ArchiveFixture::new();
+    fill(&fixture, &fixture.serve("data"));
+    fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    let verify = || run(&fixture, "backup verify --from archive --key-file keys");
+    assert!(
+        run(&fixture, "backup bundle --to archive --key-file keys")
+            .stderr
+            .contains("restores no names")
+    );
+    assert!(verify().code == 2 && verify().stdout.contains("restores no names"));
+    let _node = fixture.serve("data");
+    eventually(|| verify().code == 0);
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_recovery_key_that_turns_up_undoes_the_replacement_of_lost_keys() {
+    let fixture = ArchiveFixture::new();
+    let node = fixture.serve("data");
+    fill(&fixture, &node);
+    drop(node);
+    let original = run(&fixture, "backup list --json --from archive").json()[0]["line"].take();
+    fs::copy(fixture.path("data/keys"), fixture.path("keys")).unwrap();
+    fixture.restore("nameless", &["--without-names"]).json();
+    let node = fixture.serve("nameless");
+    node.run_ok("privacy enable --replace-lost-keys --yes");
+    fixture.wait_for_archive(&node);
+    drop(node);
+    run(
+        &fixture,
+        "backup unpack --json --from archive --recovery-key-file recovery-key --out bundle",
+    )
+    .json();
+    let restore = "backup restore --json --test --from archive --key-file bundle/keys --to again --timeline";
+    run(&fixture, &format!("{restore} {}", original.as_str().unwrap())).json();
+    assert_eq!(
+        names(&Node::start_in(&fixture.path("again"))),
+        ["Solvang", "Lindqvist"]
+    );
 }

@@ -21,6 +21,8 @@ const BUNDLE_BYTES_MAX: u64 = 64 << 20;
 const BUNDLE_ENTRIES_MAX: usize = 100_000;
 /// The name of the key file in a bundle.
 const KEY_FILE_NAME: &str = "keys";
+pub(super) const NO_KEY_COPY: &str = "the newest recovery key does not open the account keys, so it restores no names. A running node adds \
+                                      them within a minute; otherwise run `shanraq backup bundle` with the node's own key file";
 
 #[derive(Debug, Args)]
 pub struct CreateBundleArgs {
@@ -116,7 +118,11 @@ pub fn create(args: &CreateBundleArgs, store_args: &StoreArgs, json: bool) -> Re
         shares.iter().for_each(|line| println!("{line}"));
         eprintln!("stored {file_count} files; {threshold} of these key shares are needed to decrypt them");
     }
-    key_store_copy::update_beside(&store, &ledger, &args.key_file, &keys)
+    key_store_copy::update_beside(&store, &ledger, &args.key_file, &keys)?;
+    if store.lacks_key_copy(&ledger)? {
+        eprintln!("warning: {NO_KEY_COPY}");
+    }
+    Ok(())
 }
 
 /// The keys must decrypt the most recently written timeline. An abandoned timeline may use different keys.

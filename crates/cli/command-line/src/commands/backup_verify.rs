@@ -1,5 +1,6 @@
 //! `shanraq backup verify`: reads every block, every base backup and the newest recovery bundle.
 
+use super::backup_bundle::NO_KEY_COPY;
 use crate::output;
 use anyhow::Result;
 use archive::{ArchiveError, BackupChecker, BaseBackup, Chain, Store, Timeline};
@@ -89,6 +90,9 @@ fn verify_shard(store: &Arc<Store>, timeline: &Timeline, keys: &KeyRing) -> Resu
         eprintln!(
             "warning: the newest recovery bundle may not contain all of these keys; run `shanraq backup bundle` again"
         );
+    }
+    if bundle.created_at.is_some() && store.lacks_key_copy(&timeline.ledger)? {
+        problems.push(format!("ARC-0008: {NO_KEY_COPY}"));
     }
     problems
         .iter()

@@ -356,6 +356,9 @@ async fn hidden_data_changes_no_response() {
         let scenario = &SCENARIOS[seed as usize % SCENARIOS.len()];
         let run_with = async |hidden_seed| {
             let (bank, key) = generate_ledger(scenario, seed, hidden_seed).await;
+            // With the trail, the user's refusals would open a case at some moment of the transcript.
+            let trail_off = json!({ "enabled": false });
+            bank.put(&bank.root_key, "/v1/audit", trail_off).await.ok();
             let all_transfers = bank
                 .post(&bank.root_key, "/v1/transfers/query", json!({ "limit": 1_000 }))
                 .await;

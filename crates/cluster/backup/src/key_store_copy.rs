@@ -63,15 +63,11 @@ fn update(archive: &Store, ledger: &str, directory: &Path, set: u32, if_outdated
 /// Copies the set that a ledger has in the default store beside its key file, if it has one there.
 pub fn update_beside(archive: &Store, ledger: &str, key_file: &Path, keys: &KeyRing) -> Result<()> {
     let directory = DirectoryStore::beside(key_file);
-    let store = AccountKeys::new(
-        Some(Arc::new(DirectoryStore::new(directory.clone()))),
-        &keys.oldest().fingerprint(),
-    );
+    let store = Arc::new(DirectoryStore::new(directory.clone()));
+    let account_keys = AccountKeys::new(Some(store.clone()), &keys.oldest().fingerprint());
     // A set that has moved to another store leaves only its id.
-    if let Some(set) = store.published_id()?
-        && !DirectoryStore::new(directory.clone())
-            .objects(&KeySet::object_prefix(set))?
-            .is_empty()
+    if let Some(set) = account_keys.published_id()?
+        && !store.objects(&KeySet::object_prefix(set))?.is_empty()
     {
         update(archive, ledger, &directory, set, IfOutdated::Refuse)
             .context("the account keys were not copied")?;
@@ -100,7 +96,9 @@ impl KeyStoreCopies {
 
     /// Returns whether every archive can be restored with its newest recovery key. `set` is that of the ledger, if it has one.
     pub fn update(&self, set: Option<u32>) -> Result<bool> {
-        set.map_or(Ok(()), |set| self.replace(set, IfOutdated::Refuse))?;
+        if let Some(set) = set {
+            self.replace(set, IfOutdated::Refuse)?;
+        }
         let (ledger, mut is_restorable) = (ledger_name(&*self.blocks)?, true);
         for location in &self.archives {
             let archive = Store::open(location)?;
@@ -201,7 +199,10 @@ impl BackgroundTask for CopyTask {
     }
 
     fn finish(&mut self) {
-        self.polled = self.polled.filter(|_| self.checked.is_some());
+        // A failed attempt is repeated without waiting for the next poll.
+        if self.checked.is_none() {
+            self.polled = None;
+        }
         self.check_if_due();
     }
 }

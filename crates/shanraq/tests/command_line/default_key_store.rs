@@ -208,7 +208,9 @@ fn verify_fails_until_the_newest_recovery_key_opens_the_account_keys() {
             .stderr
             .contains("restores no names")
     );
-    assert!(verify().code == 2 && verify().stdout.contains("restores no names"));
+    let refused = verify();
+    assert_eq!(refused.code, 2);
+    assert!(refused.stdout.contains("restores no names"));
     let _node = fixture.serve("data");
     eventually(|| verify().code == 0);
 }

@@ -7,6 +7,10 @@ use controls_state::privacy::{Privacy, PrivacyAction, PrivacySetting};
 use controls_state::recovery::{GapCause, PrivacyChange};
 
 pub(super) fn privacy_change(loss: &Loss, current: &Privacy, change: &PrivacyChange) -> Option<String> {
+    // This holds for a restore too: the earlier keys may have turned up, and only they open the text that is restored.
+    if matches!(change, PrivacyChange::Setting(_, PrivacySetting::Enable { .. })) {
+        return current.keys().map(|_| "replacing the account keys".to_owned());
+    }
     let tail = loss.tails.first().filter(|_| loss.cause == GapCause::Salvage)?;
     let placed_at = |name: &String| {
         current
@@ -42,12 +46,11 @@ pub(super) fn privacy_change(loss: &Loss, current: &Privacy, change: &PrivacyCha
                 PrivacySetting::ReleaseHold(name) => {
                     placed_at(name).is_none_or(|at| (tail.before.time.0 + 1..stamp.at).contains(&at))
                 }
-                PrivacySetting::Enable { .. } => current.keys().is_none(),
                 PrivacySetting::RefuseCardNumbers(refuses) => *refuses,
                 PrivacySetting::CardNumberExemptions(fields) => {
                     fields.is_subset(current.card_number_exemptions())
                 }
-                PrivacySetting::Erase { .. } => true,
+                PrivacySetting::Enable { .. } | PrivacySetting::Erase { .. } => true,
                 PrivacySetting::Adopt | PrivacySetting::Retention(_) => false,
             };
             (!applies).then(|| {

@@ -312,13 +312,7 @@ impl Plan {
     fn carry_privacy(&mut self, loss: &Loss, after: u64) {
         let before = self.state.controls.privacy().clone();
         for change in loss.merged(after, |tail| &tail.privacy_changes).into_values() {
-            // The earlier keys may have turned up, and only they open the text that is restored.
-            let replaces_keys = matches!(change, PrivacyChange::Setting(_, PrivacySetting::Enable { .. }))
-                && self.key_set().is_some();
-            let replacement = replaces_keys.then(|| "replacing the account keys".to_owned());
-            match replacement
-                .or_else(|| outdated::privacy_change(loss, self.state.controls.privacy(), change))
-            {
+            match outdated::privacy_change(loss, self.state.controls.privacy(), change) {
                 None => self.push_privacy_change(|_| change.clone()),
                 Some(what) => self.undone.extend([what]),
             }

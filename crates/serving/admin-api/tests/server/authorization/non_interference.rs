@@ -350,15 +350,25 @@ fn all_operation_names(specification: &Value) -> BTreeSet<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hidden_data_changes_no_response() {
+    compare_transcripts(true).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_the_audit_trail_hidden_data_changes_no_case_either() {
+    compare_transcripts(false).await;
+}
+
+async fn compare_transcripts(has_trail: bool) {
     let specification: Value = serde_json::from_str(admin_api::openapi_json()).unwrap();
     let seed_count: u64 = std::env::var("SHANRAQ_SEEDS").map_or(10, |count| count.parse().unwrap());
     for seed in 0..seed_count {
         let scenario = &SCENARIOS[seed as usize % SCENARIOS.len()];
         let run_with = async |hidden_seed| {
             let (bank, key) = generate_ledger(scenario, seed, hidden_seed).await;
-            // With the trail, the user's refusals would open a case at some moment of the transcript.
-            let trail_off = json!({ "enabled": false });
-            bank.put(&bank.root_key, "/v1/audit", trail_off).await.ok();
+            if !has_trail {
+                let trail_off = json!({ "enabled": false });
+                bank.put(&bank.root_key, "/v1/audit", trail_off).await.ok();
+            }
             let all_transfers = bank
                 .post(&bank.root_key, "/v1/transfers/query", json!({ "limit": 1_000 }))
                 .await;
@@ -390,7 +400,10 @@ async fn hidden_data_changes_no_response() {
             all_operation_names(&specification)
         );
         for (first_line, second_line) in first_lines.iter().zip(&second_lines) {
-            assert_eq!(first_line, second_line, "seed {seed}");
+            // With the trail, the user's own refusals open a case in the background, at any moment of the transcript.
+            if !(has_trail && first_line.0 == "listCases") {
+                assert_eq!(first_line, second_line, "seed {seed}");
+            }
         }
         assert_eq!(first_lines.len(), second_lines.len(), "seed {seed}");
     }

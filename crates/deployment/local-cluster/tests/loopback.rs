@@ -6,6 +6,7 @@ use local_cluster::{ControlAction, HostMode, LocalCluster, ProcessState, Supervi
 use rollout::ClusterError;
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, SystemTime};
+use support::etcd_restore;
 use support::running::RunningCluster;
 use topology::{HostName, Machine, ProcessKind, server_settings};
 
@@ -176,6 +177,8 @@ fn a_cluster_becomes_healthy_and_survives_the_kill_of_its_primary() {
         );
     }
 
+    let snapshot = etcd_restore::take_snapshot(&running);
+
     // The primary's PostgreSQL is killed. Another server takes over, and the first returns as a standby.
     running.control(ControlAction::Kill, &format!("{first_primary}/postgres"));
     let is_new_primary = |name: &Option<HostName>| name.as_ref().is_some_and(|name| *name != first_primary);
@@ -185,6 +188,8 @@ fn a_cluster_becomes_healthy_and_survives_the_kill_of_its_primary() {
     running.wait_for("healthy after the kill", |status| {
         status.healthy && is_new_primary(&status.primary)
     });
+
+    etcd_restore::keeps_a_commit_that_the_former_primary_lacks(&running, &snapshot, &first_primary);
 
     // A killed process restarts automatically; a stopped one stays down until it is started.
     running.control(ControlAction::Kill, "h3/etcd");

@@ -11,6 +11,7 @@ use crate::commands::cluster_location::{self, PlaceArgs};
 use crate::commands::cluster_nodes::{self, NodesArgs};
 use crate::commands::cluster_report::{self, ReportArgs};
 use crate::commands::cluster_restore::{self, ClusterRestoreArgs};
+use crate::commands::cluster_restore_etcd::{self, RestoreEtcdArgs};
 use crate::commands::cluster_up::{self, ClusterDirArgs, LinkArgs, Progress, UpArgs};
 use crate::commands::cluster_upgrade::{self, UpgradeArgs};
 use crate::commands::doctor::spawn_version_check;
@@ -46,6 +47,7 @@ enum Action {
     #[command(alias = "keep")]
     Bundle(ClusterBundleArgs),
     Restore(ClusterRestoreArgs),
+    RestoreEtcd(RestoreEtcdArgs),
     /// Run a complete cluster on this machine. Installs missing dependencies, waits until healthy and keeps
     /// running.
     Up(UpArgs),
@@ -298,6 +300,7 @@ pub fn run(args: &ClusterArgs) -> Result<bool> {
             println!("{:#}", topology::ansible_inventory(&Topology::read(topology)?)?)
         }
         Action::Diff(cluster) => return cluster_apply::diff(cluster),
+        Action::RestoreEtcd(args) => cluster_restore_etcd::run(args)?,
         Action::Apply(args) => cluster_apply::run(args)?,
         Action::Upgrade(args) => cluster_upgrade::run(args)?,
         Action::Activate(args) => cluster_activate::run(args)?,

@@ -27,6 +27,7 @@ pub mod cluster_location;
 pub mod cluster_nodes;
 pub mod cluster_report;
 pub mod cluster_restore;
+pub mod cluster_restore_etcd;
 pub mod cluster_up;
 pub mod cluster_upgrade;
 pub mod completion;

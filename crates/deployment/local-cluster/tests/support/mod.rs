@@ -6,6 +6,7 @@
     reason = "each test binary uses only a part of this module"
 )]
 
+pub mod etcd_restore;
 pub mod running;
 
 #[path = "../../../topology/tests/support/mod.rs"]

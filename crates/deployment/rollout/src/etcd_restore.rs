@@ -1,0 +1,144 @@
+//! Restores a site's etcd from a snapshot, without letting Patroni promote a server that lacks acknowledged commits.
+//!
+//! A snapshot names the primary and the voters of its time. Patroni and the fence would trust both, although any server may
+//! have been the primary since. Patroni therefore starts only after those keys say that the last primary is unknown.
+
+use crate::etcd_access::EtcdAccess;
+use crate::health_check::HealthChecker;
+use crate::host_manager::{concurrently, start_services, stop_services};
+use crate::regions::require_reachable;
+use crate::{ClusterError, HostManager};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use std::path::Path;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use topology::{DurabilityMode, ProcessKind, Role, Secrets, Topology};
+
+/// A running Patroni or node remembers etcd's later state, and would ignore the restored one.
+const ETCD_CLIENTS: [ProcessKind; 2] = [ProcessKind::Patroni, ProcessKind::Node];
+/// Stands for the last primary in Patroni's `sync` key. No host can have this name.
+const UNKNOWN_PRIMARY: &str = "unknown_primary";
+const TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Unpacks the snapshot on standard input beside the data directory `$1`, for the member that the file `$2` configures.
+/// `etcdctl` verifies the snapshot's checksum.
+const UNPACK: &str = r#"set -eu
+umask 077
+config="$2" unpacked="$1.restored"
+option() { sed -n "s/^$1: /--$1=/p" "$config"; }
+rm -rf "$unpacked" && mkdir "$unpacked"
+cat > "$unpacked/snapshot"
+ETCDCTL_API=3 etcdctl snapshot restore "$unpacked/snapshot" --data-dir "$unpacked/data" $(option name) $(option initial-cluster) \
+    $(option initial-cluster-token) $(option initial-advertise-peer-urls) || { rm -rf "$unpacked"; exit 1; }
+chown -R --reference "$1" "$unpacked/data""#;
+
+/// Moves the data in `$1` to `$1.$2`, and the unpacked data into its place. The directory stays, because it may be a mount point.
+const REPLACE: &str = r#"set -eu
+[ ! -d "$1/member" ] || mv "$1/member" "$1.$2"
+mv "$1.restored/data/member" "$1/member"
+rm -rf "$1.restored""#;
+
+/// Replaces the data of every etcd member of a site with a snapshot, and waits until PostgreSQL has a leader again. The
+/// former data is kept. An interrupted restore can be repeated.
+///
+/// # Errors
+/// A host cannot be reached, or the snapshot is damaged or from another cluster; nothing has changed then. A service does
+/// not stop or start in time.
+pub fn restore_etcd(
+    site: &Topology,
+    secrets_dir: &Path,
+    manager: &dyn HostManager,
+    snapshot: &[u8],
+    report: &mut dyn FnMut(&str),
+) -> Result<(), ClusterError> {
+    let config_key = patroni_key(site, "config");
+    if !snapshot
+        .windows(config_key.len())
+        .any(|it| it == config_key.as_bytes())
+    {
+        return Err(ClusterError::Refused(format!(
+            "the file is not an etcd snapshot of the cluster `{}`",
+            site.name
+        )));
+    }
+    let (secrets, _) = Secrets::open_for(&mut site.whole().clone(), secrets_dir, SystemTime::now())?;
+    let (checker, tls) = HealthChecker::open(site, secrets_dir)?;
+    require_reachable(site, manager)?;
+    report("unpacking the snapshot on every etcd host");
+    concurrently(site.hosts_with(Role::Etcd), |host| {
+        let paths = [host.directories.etcd(), host.directories.config.join("etcd.yml")];
+        let args = paths.map(|path| path.display().to_string());
+        manager.run(host, UNPACK, &args, snapshot).map(drop)
+    })?;
+
+    report("stopping the nodes, Patroni and etcd");
+    stop_services(site, manager, &ETCD_CLIENTS)?;
+    stop_services(site, manager, &[ProcessKind::Etcd])?;
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let suffix = format!("before-{}", since_epoch.as_secs());
+    concurrently(site.hosts_with(Role::Etcd), |host| {
+        let args = [host.directories.etcd().display().to_string(), suffix.clone()];
+        manager.run(host, REPLACE, &args, &[]).map(drop)
+    })?;
+
+    report(&format!("starting etcd; its former data is in etcd.{suffix}"));
+    start_services(site, manager, &[ProcessKind::Etcd])?;
+    wait_until("etcd has no quorum", || {
+        site.hosts_with(Role::Etcd)
+            .all(|host| checker.is_healthy(host, ProcessKind::Etcd, &tls) == Some(true))
+    })?;
+    EtcdAccess::open(site, secrets_dir, secrets.etcd.as_ref())?.request("kv/txn", &forget_primary(site))?;
+
+    report("starting Patroni and the nodes");
+    start_services(site, manager, &ETCD_CLIENTS)?;
+    wait_until(
+        "PostgreSQL has no leader; see docs/runbooks/primary-lost.md",
+        || {
+            let mut servers = site.hosts_with(Role::Postgres).peekable();
+            servers.peek().is_none()
+                || servers.any(|host| {
+                    ["/primary", "/standby-leader"]
+                        .iter()
+                        .any(|path| checker.responds_ok(host, site.ports.patroni, path, &tls))
+                })
+        },
+    )
+}
+
+/// The transaction that makes every server a voter of a primary that is gone.
+fn forget_primary(site: &Topology) -> Value {
+    let key = |name| STANDARD.encode(patroni_key(site, name));
+    let mut changes: Vec<Value> = ["leader", "failover"]
+        .map(|name| json!({ "request_delete_range": { "key": key(name) } }))
+        .into();
+    if site.durability.mode == DurabilityMode::Quorum {
+        let servers: Vec<&str> = site.hosts_with(Role::Postgres).map(|it| &*it.name.0).collect();
+        // An acknowledged commit is on its primary and on at least one standby, so it is missing on at most this many servers.
+        let quorum = servers.len().saturating_sub(2);
+        let sync = json!({ "leader": UNKNOWN_PRIMARY, "sync_standby": servers.join(","), "quorum": quorum });
+        changes.push(
+            json!({ "request_put": { "key": key("sync"), "value": STANDARD.encode(sync.to_string()) } }),
+        );
+    }
+    json!({ "success": changes })
+}
+
+fn patroni_key(site: &Topology, name: &str) -> String {
+    format!("/service/{}/{name}", site.name)
+}
+
+fn wait_until(problem: &str, condition: impl Fn() -> bool) -> Result<(), ClusterError> {
+    let started = Instant::now();
+    while !condition() {
+        if started.elapsed() > TIMEOUT {
+            return Err(ClusterError::Timeout {
+                seconds: TIMEOUT.as_secs(),
+                problems: problem.to_owned(),
+            });
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}

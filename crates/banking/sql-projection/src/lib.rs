@@ -12,6 +12,7 @@ mod burst;
 mod check;
 mod error;
 mod lineage;
+mod lock_table;
 mod metrics;
 mod options;
 mod pace;

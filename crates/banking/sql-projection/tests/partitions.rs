@@ -2,7 +2,7 @@
 
 use crate::common::{DATABASE, Fixture, RandomHistory, SEPARATE};
 use journal::Journal as _;
-use sql_projection::{BlockSource, CheckResult, ProjectorOptions, ReaderSource};
+use sql_projection::{BlockSource, CheckResult, Projector, ProjectorOptions, ReaderSource};
 use std::time::Duration;
 
 /// Everything that defines the partitions, and any table that is not one.
@@ -122,6 +122,29 @@ fn a_load_that_is_stopped_or_disconnected_at_any_point_leaves_whole_steps() {
     }
     assert!(interrupted_loads > 1);
     fixture.assert_tables_match(SEPARATE, &history.drafts.expected, "after the interruptions");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_window_that_does_not_fit_the_lock_table_is_refused() {
+    let (fixture, history, _directory) = start(0);
+    let partition_s = fixture.sql_in(SEPARATE, "select partition_s from ledger.layout");
+    let open = |partitions: u64| {
+        let options = ProjectorOptions {
+            has_separate_tables: true,
+            retention: Some(Duration::from_secs(
+                partitions * partition_s.parse::<u64>().unwrap(),
+            )),
+            ..ProjectorOptions::default()
+        };
+        let source = Box::new(ReaderSource(history.journal.reader()));
+        let target = fixture.user_options(SEPARATE, "projection");
+        Projector::open(source, &target, &options, Default::default()).map(drop)
+    };
+    open(12).unwrap();
+    let error = open(720).unwrap_err();
+    assert_eq!(error.code(), "PRJ-0004");
+    assert!(error.to_string().contains("max_locks_per_transaction"), "{error}");
 }
 
 #[test]

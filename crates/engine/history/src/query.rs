@@ -244,18 +244,22 @@ pub(crate) fn balance_at(
     let mut rows = RecordReader::new(view, RecordKind::Rows);
     while let Some(number) = candidates.next()? {
         let (row, _) = rows.row(number)?;
-        let balances = if row.debit == account {
-            row.debit_balances
-        } else if row.credit == account {
-            row.credit_balances
-        } else {
-            continue;
-        };
-        if row.kind != RowKind::Burnt {
+        if let Some(balances) = entry_balances(&row, account) {
             return Ok(Some((RowNumber(number), row.transfer.timestamp, balances)));
         }
     }
     Ok(None)
+}
+
+/// The account's balances after a row, if the row is one of its entries.
+pub(crate) fn entry_balances(row: &ledger::Row, account: AccountNumber) -> Option<Balances> {
+    if row.kind == RowKind::Burnt {
+        None
+    } else if row.debit == account {
+        Some(row.debit_balances)
+    } else {
+        (row.credit == account).then_some(row.credit_balances)
+    }
 }
 
 fn account_postings(

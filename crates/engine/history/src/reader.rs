@@ -115,6 +115,12 @@ impl Reader {
         query::balance_at(&self.current_view.load_full(), account, at)
     }
 
+    /// Like [`Reader::balance_at`] for the present, without reading a file.
+    #[must_use]
+    pub fn recent_balance(&self, account: AccountNumber) -> crate::RecentBalance {
+        crate::recent_balance::find(&self.current_view.load(), account)
+    }
+
     /// The balances at `at` of the accounts with these numbers. They are zero before an account's first entry.
     ///
     /// # Errors

@@ -388,6 +388,14 @@ impl Model {
                 self.balance_at(account, at),
                 "{account:?} {at:?}"
             );
+            let latest = self.balance_at(account, TimestampNs::MAX);
+            match reader.recent_balance(account) {
+                history::RecentBalance::Found(row, time, balances) => {
+                    assert_eq!(Some((row, time, balances)), latest)
+                }
+                history::RecentBalance::NoEntries => assert_eq!(None, latest),
+                history::RecentBalance::Unknown => {}
+            }
             let batch: Vec<u32> = (account.0..self.accounts.len() as u32).take(8).collect();
             let balances = reader.balances_at(&batch, at).unwrap();
             for number in batch {

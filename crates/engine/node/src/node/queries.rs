@@ -8,7 +8,7 @@ use crate::{
     AccountEntryFilter, AccountView, BalanceAt, Page, ReadError, TransferView, TrialBalance, trial_balance,
 };
 use boxed_async::boxed;
-use history::{AccountSide, Filter, HistoryError, Reader, StoredRow};
+use history::{AccountSide, Filter, HistoryError, Reader, RecentBalance, StoredRow};
 use ledger::envelope::Envelope;
 use ledger::{
     Account, AccountId, AccountNumber, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId, RowNumber,
@@ -101,15 +101,28 @@ impl Node {
         times: Vec<TimestampNs>,
     ) -> Result<Vec<BalanceAt>, ReadError> {
         let FoundAccount { number, account, .. } = self.find_account(account).await?;
+        let balance_of = move |timestamp, balances| BalanceAt {
+            timestamp,
+            balances,
+            flags: account.flags,
+        };
+        // Handing a query to another thread costs more than this whole lookup.
+        if times == [TimestampNs::MAX] {
+            match self.up_to_date_history().await?.recent_balance(number) {
+                RecentBalance::Found(_, timestamp, balances) => {
+                    return Ok(vec![balance_of(timestamp, balances)]);
+                }
+                RecentBalance::NoEntries => {
+                    return Ok(vec![balance_of(TimestampNs(0), ledger::Balances::default())]);
+                }
+                RecentBalance::Unknown => {}
+            }
+        }
         let is_single = times.len() == 1;
         let query = move |reader: &Reader| {
             let balances = times.into_iter().map(|at| {
                 let (_, timestamp, balances) = reader.balance_at(number, at)?.unwrap_or_default();
-                Ok(BalanceAt {
-                    timestamp,
-                    balances,
-                    flags: account.flags,
-                })
+                Ok(balance_of(timestamp, balances))
             });
             balances.collect()
         };

@@ -17,6 +17,7 @@ use ledger::{
 use node::{PlainText, TransferRecord};
 use payment_view::StatedPayment;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
@@ -83,6 +84,18 @@ impl Payments {
         let fields = self.card_numbers.iter();
         fields
             .map(|(index, field)| (self.events[*index].id, field.clone()))
+            .collect()
+    }
+
+    /// The indexes of each chain in which a transfer has a card number.
+    fn chains_with_card_numbers(&self) -> Vec<Range<usize>> {
+        let mut end = 0;
+        chains(&self.events)
+            .map(|chain| {
+                end += chain.len();
+                end - chain.len()..end
+            })
+            .filter(|indexes| self.card_numbers.range(indexes.clone()).next().is_some())
             .collect()
     }
 
@@ -165,22 +178,27 @@ impl Enforcer {
         if chains(&payments.events).nth(1).is_none() {
             payments.require_no_card_number()?;
         }
-        let (mut withheld, mut start) = (Withheld::new(), 0);
-        for chain in chains(&payments.events) {
-            let indexes = start..start + chain.len();
-            start = indexes.end;
-            if payments.card_numbers.range(indexes.clone()).next().is_some() {
-                withheld.extend(indexes.map(|index| (index, payments.card_numbers.get(&index).cloned())));
+        // The refusal asks for a new id, so a second transfer with the same id must not be booked.
+        let refused = payments.refused_fields();
+        for index in 0..payments.events.len() {
+            if let Some(field) = refused.get(&payments.events[index].id) {
+                payments.card_numbers.insert(index, field.clone());
             }
         }
+        let indexes = payments.chains_with_card_numbers().into_iter().flatten();
+        let withheld: Withheld = indexes
+            .map(|index| (index, payments.card_numbers.get(&index).cloned()))
+            .collect();
         payments.retain(|index| !withheld.contains_key(&index));
         Ok(withheld)
     }
 
-    /// Lets the ledger answer for the transfers whose ids are used. Only text that the journal has already goes with them.
+    /// Lets the ledger answer for the chains with a used id, which it never books. Only text that the journal has already goes
+    /// with them.
     async fn release_used_ids(&self, deadline: Instant, payments: &mut Payments) -> Result<(), AuthError> {
-        let indexes = Vec::from_iter(payments.card_numbers.keys().copied());
-        let ids = Vec::from_iter(indexes.iter().map(|index| payments.events[*index].id.0));
+        let affected = payments.chains_with_card_numbers();
+        let indexes = affected.iter().cloned().flatten();
+        let ids = Vec::from_iter(indexes.map(|index| payments.events[index].id.0));
         let records = self
             .node
             .transfer_records(ids.iter().copied().map(TransferId).collect());
@@ -188,11 +206,21 @@ impl Enforcer {
         let stored = self
             .await_read(deadline, stored_transfers(&self.node, &ids))
             .await?;
-        for ((index, id), record) in indexes.into_iter().zip(ids).zip(records) {
-            if matches!(record, TransferRecord::Unused) {
+        let used: BTreeSet<u128> = ids
+            .into_iter()
+            .zip(records)
+            .filter_map(|(id, record)| (!matches!(record, TransferRecord::Unused)).then_some(id))
+            .collect();
+        let has_used_id = |chain: &Range<usize>| {
+            payments.events[chain.clone()]
+                .iter()
+                .any(|it| used.contains(&it.id.0))
+        };
+        for index in Vec::from_iter(affected.into_iter().filter(has_used_id).flatten()) {
+            if payments.card_numbers.remove(&index).is_none() {
                 continue;
             }
-            payments.card_numbers.remove(&index);
+            let id = payments.events[index].id.0;
             let position = text_position(payments, index);
             let sealed = &mut payments.stored.metadata[position].sealed;
             let submitted = self.node.decrypt_text(sealed)?;

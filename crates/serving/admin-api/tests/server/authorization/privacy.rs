@@ -625,6 +625,21 @@ async fn a_card_number_refuses_only_its_chain_and_never_a_used_id() {
         bank.book(key, &[pay(3, json!({})), pay(4, json!({}))]).await,
         "created created"
     );
+    // No answer asks for a new id while the same request books the id, or hides that its chain is booked.
+    let repeats = [
+        pay(20, json!({})),
+        pay(20, with_order.clone()),
+        pay(3, json!({ "flags": ["linked"] })),
+        pay(21, with_order.clone()),
+    ];
+    assert_eq!(
+        bank.book(key, &repeats).await,
+        "id_already_failed id_already_failed exists_with_different_flags linked_event_failed"
+    );
+    assert_eq!(
+        bank.book(key, &[pay(20, json!({})), pay(21, json!({}))]).await,
+        "created created"
+    );
     let reversal = bank
         .as_root(
             "/v1/transfers/1/reversal",

@@ -145,7 +145,13 @@ async fn a_preview_applies_the_real_rules_and_changes_nothing() {
         .await,
         json!({ "accepted": false, "result": "exceeds_credits", "failed_transfer": 1, "accounts": [] })
     );
-    assert_eq!(bank.server.node.status().height, height);
+    // The audit trail records the previews whenever it next commits.
+    let mut blocks = bank.server.node.feed(ledger::Height(height.0 + 1));
+    for _ in height.0..bank.server.node.status().height.0 {
+        for entry in &blocks.next().await.unwrap().unwrap().entries {
+            assert!(entry.command.ledger_body().is_none(), "{entry:?}");
+        }
+    }
     assert_eq!(put(&bank, hold).await, "201 held");
 }
 

@@ -75,7 +75,7 @@ enum Task {
     Nightly(nightly::Options),
     /// Write the benchmarks page, measure a whole cluster, or compare a node with its budgets or with a PostgreSQL ledger.
     Bench(bench::Options),
-    /// Build the `dist` profile with link-time and profile-guided optimization, and print the path of the binary.
+    /// Build the `dist` profile, optionally with link-time and profile-guided optimization, and print the path of the binary.
     Dist(dist::Options),
     /// Kill a node repeatedly under load, and check that no acknowledged write is lost, changed or duplicated.
     Crash(campaigns::CrashOptions),

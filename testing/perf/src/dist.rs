@@ -32,7 +32,7 @@ const TRAINING: &[&str] = &[
 #[derive(clap::Args)]
 pub struct Options {
     /// The kind of link-time optimization.
-    #[arg(long, default_value = "thin", value_parser = ["off", "thin", "fat"])]
+    #[arg(long, default_value = "off", value_parser = ["off", "thin", "fat"])]
     lto: String,
     /// Build an instrumented binary, train it on the benchmarks, and build again with its profile.
     #[arg(long)]

@@ -22,16 +22,22 @@ fn archive_url(environment: &Environment, name: &str) -> String {
 fn configure(environment: &Environment, servers: &Servers) {
     fs::create_dir(environment.path("second")).unwrap();
     fs::copy(environment.key_file(), environment.path("keys")).unwrap();
+    fs::rename(
+        environment.path("data/account-keys"),
+        environment.path("key-store"),
+    )
+    .unwrap();
     let file = environment.path("node.toml");
     let config = fs::read_to_string(&file).unwrap();
     let config = format!(
-        "{}[archive.second]\nurl = '{}'\n[node]\nkey_file = 'data/keys'\nsnapshot_every_blocks = 4\nindex_flush_rows = 1\n\
+        "{}[archive.second]\nurl = '{}'\n[privacy]\nkey_store = '{}'\n[node]\nkey_file = 'data/keys'\nsnapshot_every_blocks = 4\nindex_flush_rows = 1\n\
          [journal.postgres]\nhosts = ['127.0.0.1:{}']\nuser = '{SUPERUSER}'\npassword_file = '{}'\ndurability = 'local'\n",
         config.replace(
             "[archive]\n",
             "[archive]\nprune_after = '1s'\ninterval = '50ms'\n"
         ),
         archive_url(environment, "second"),
+        environment.path("key-store").display(),
         servers.primary.port,
         servers.password_file().display(),
     );

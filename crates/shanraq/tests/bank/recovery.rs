@@ -448,10 +448,7 @@ fn a_list_that_lacks_a_later_shard_is_not_reported_as_complete() {
             0
         );
         std::fs::remove_dir_all(copy.join("shards")).unwrap();
-        let source = format!(
-            "--from file://{} --key-file data/keys --key-store key-store",
-            copy.display()
-        );
+        let source = format!("--from file://{} --key-file data/keys", copy.display());
         environment
             .run_offline(&format!(
                 "restore {source} --after-transfer {target} --discarded list"

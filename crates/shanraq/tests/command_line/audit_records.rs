@@ -74,7 +74,7 @@ fn durable_reads_are_refused_while_the_spool_cannot_be_written() {
 fn offline_commands_and_views_of_the_past_reach_the_trail() {
     let (mut bank, account) = bank_with_durable_reads();
     let source = format!(
-        "--from file://{} --key-file data/keys --key-store key-store",
+        "--from file://{} --key-file data/keys",
         bank.path("archive").display()
     );
     bank.while_stopped(|bank| {

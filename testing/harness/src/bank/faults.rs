@@ -41,10 +41,10 @@ impl Bank {
     pub fn restore(&mut self, mark: usize, options: &str) -> CommandOutput {
         self.model.restores += 1;
         let target = self.model.marks[mark].transfer;
-        let output = self.environment.restore(&format!(
-            "--after-transfer {target} --discarded {} {options}",
-            self.list_path().display()
-        ));
+        let output = self
+            .environment
+            .restore(&format!("--after-transfer {target} {options}"));
+        self.write_replay_list(&output);
         let model = &mut self.model;
         model.frozen.extend(&model.marks[mark].frozen);
         for (account, limit) in &mut model.overdrafts {
@@ -56,6 +56,20 @@ impl Bank {
             later.overdrafts.clone_from(&model.overdrafts);
         }
         output
+    }
+
+    /// Runs the command that a restore prints for this purpose.
+    #[track_caller]
+    fn write_replay_list(&self, restore: &CommandOutput) {
+        let mut quoted = restore.stderr.split('`');
+        let Some(command) =
+            quoted.find_map(|it| it.strip_prefix("shanraq ")?.strip_suffix("KEYS --discarded FILE"))
+        else {
+            panic!("the restore does not say how to get its list: {restore:#?}")
+        };
+        let line = format!("{command}data/keys --discarded {}", self.list_path().display());
+        let output = self.environment.run_offline(&line);
+        assert_eq!(output.code, 0, "{line}: {output:#?}");
     }
 
     pub fn replay_command(&self) -> String {

@@ -1,7 +1,7 @@
 //! The controls that an environment can turn on, each with one rule that a test can break. Amounts are minor units of
 //! ledger 1.
 
-use super::Environment;
+use super::{Environment, Layout};
 use crate::endpoint::Endpoint;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -59,10 +59,12 @@ impl Control {
     }
 
     /// The table that the control needs in a node's configuration or in a topology.
-    pub(super) fn settings(self, directory: &Path, webhook: &Endpoint) -> String {
+    pub(super) fn settings(self, layout: Layout, directory: &Path, webhook: &Endpoint) -> String {
         let directory = directory.display();
         match self {
-            Self::Privacy => format!("[privacy]\nkey_store = '{directory}/key-store'\n"),
+            Self::Privacy if layout == Layout::Cluster => {
+                format!("[privacy]\nkey_store = '{directory}/key-store'\n")
+            }
             Self::Archive => format!("[archive]\nurl = 'file://{directory}/archive'\n"),
             Self::Webhook => format!("[webhooks]\nallow = ['{}']\n", webhook.origin),
             Self::Authentication
@@ -70,6 +72,7 @@ impl Control {
             | Self::Audit
             | Self::Screening
             | Self::Limits
+            | Self::Privacy
             | Self::Approval => String::new(),
         }
     }

@@ -91,7 +91,7 @@ impl Environment {
         }
         let settings: String = controls
             .iter()
-            .map(|control| control.settings(directory.path(), &webhook))
+            .map(|control| control.settings(layout, directory.path(), &webhook))
             .collect();
         let settings = settings + &prepare(directory.path());
         let (servers, address) = start_servers(layout, directory.path(), &settings);
@@ -180,19 +180,24 @@ impl Environment {
     pub fn restore(&mut self, options: &str) -> CommandOutput {
         let url = format!("file://{}", self.path("archive").display());
         self.while_stopped(|environment| {
-        let run = |line: &str| {
-            let output = environment.run_offline(line);
-            assert_eq!(output.code, 0, "{line}: {output:#?}");
+            let run = |line: &str| {
+                let output = environment.run_offline(line);
+                assert_eq!(output.code, 0, "{line}: {output:#?}");
+                output
+            };
+            let timeline =
+                run(&format!("backup create --json --dir data --to {url}")).json()[0]["timeline"].clone();
+            let timeline = timeline.as_str().expect("the backup names its timeline");
+            let output = run(&format!(
+                "restore --from {url} --timeline {timeline} --key-file data/keys --to restored {options}"
+            ));
+            let _ = fs::remove_dir_all(environment.path("abandoned"));
+            fs::rename(environment.path("data"), environment.path("abandoned"))
+                .expect("the lost ledger is set aside");
+            fs::rename(environment.path("restored"), environment.path("data"))
+                .expect("the restored ledger is moved");
             output
-        };
-        let timeline = run(&format!("backup create --json --dir data --to {url}")).json()[0]["timeline"].clone();
-        let timeline = timeline.as_str().expect("the backup names its timeline");
-        let output = run(&format!("restore --from {url} --timeline {timeline} --key-file data/keys --key-store key-store --to restored {options}"));
-        let _ = fs::remove_dir_all(environment.path("abandoned"));
-            fs::rename(environment.path("data"), environment.path("abandoned")).expect("the lost ledger is set aside");
-        fs::rename(environment.path("restored"), environment.path("data")).expect("the restored ledger is moved");
-        output
-    })
+        })
     }
 
     /// Kills a standalone node, and keeps its files.

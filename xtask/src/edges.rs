@@ -1,9 +1,10 @@
 //! Checks the structure of the workspace: dependencies point inward, `crates/` never depends on `testing/`,
-//! and no test file is left out of its crate's test binary.
+//! money code never reads the wall clock, and no test file is left out of its crate's test binary.
 
 mod features;
 mod layers;
 mod rules;
+mod wall_clock;
 
 use anyhow::{Result, ensure};
 use rules::{BANS, Ban, FOLDERS, LAYERS, PUBLIC};
@@ -28,6 +29,7 @@ pub fn check() -> Result<()> {
     let mut problems = pinned_dependencies(&metadata);
     problems.extend(folder_violations(&metadata, &workspace_root()));
     problems.extend(features::differences()?);
+    problems.extend(wall_clock::readings()?);
     for (folder, layers) in LAYERS {
         problems.extend(layers::violations(&workspace_root().join(folder), layers)?);
     }

@@ -4,7 +4,7 @@
 //! journal records that. Each can be repeated, and none touches another account's key.
 
 use crate::suspension::Suspensions;
-use crate::{PrivacyError, Service, now_ns};
+use crate::{PrivacyError, Service};
 use account_keys::{AccountKeys, StoreError};
 use boxed_async::boxed;
 use controls_state::Refusal;
@@ -128,7 +128,7 @@ impl Service {
             *self
                 .store_rolled_back_at
                 .lock()
-                .unwrap_or_else(PoisonError::into_inner) = Some(now_ns());
+                .unwrap_or_else(PoisonError::into_inner) = Some(self.node.now().0);
         }
         if is_new || found.is_err() {
             progress.synchronized = LastRun(None);
@@ -217,7 +217,7 @@ impl Service {
     /// Makes the erasures irrevocable whose grace period has ended, unless something now stands in their way.
     pub(crate) async fn begin_destructions(&self, progress: &mut Progress) -> Result<(), PrivacyError> {
         let controls = self.node.controls();
-        let (privacy, now) = (controls.privacy(), now_ns().max(self.node.ledger_time().0));
+        let (privacy, now) = (controls.privacy(), self.node.now().0);
         if privacy.keys().is_none_or(|keys| keys.is_inherited)
             || !self.node.is_first_writer()
             || self.node.clock().is_in_doubt()

@@ -1,7 +1,7 @@
 //! The daily retention job: it orders the erasure of accounts, and removes cases, whose period has ended.
 
 use crate::person::Review;
-use crate::{Obstacle, PrivacyError, Service, now_ns};
+use crate::{Obstacle, PrivacyError, Service};
 use controls_state::privacy::{ACCOUNTS_PER_COMMAND_MAX, ExpiryCounts, PrivacyAction, days_after};
 use ledger::{Account, AccountId};
 use node::ReadError;
@@ -36,7 +36,7 @@ impl Service {
             .is_none()
             || privacy
                 .last_expiry()
-                .is_some_and(|(at, _)| now_ns() < days_after(at, 1))
+                .is_some_and(|(at, _)| self.node.now().0 < days_after(at, 1))
             || !self.node.is_first_writer()
             || self.node.clock().is_in_doubt()
         {

@@ -22,7 +22,7 @@ use account_keys::StoreError;
 use controls_state::Action;
 use controls_state::privacy::{Privacy, PrivacyAction};
 use ledger::{ActorId, Height};
-use node::{Node, ReadError, Request, RequestBody, SubmitError, SystemClock};
+use node::{Node, ReadError, Request, RequestBody, SubmitError};
 use runtime::tasks::{AsyncTasks, Schedule};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -61,10 +61,6 @@ pub struct Service {
     store_rolled_back_at: Mutex<Option<u64>>,
     /// The revision of privacy that the suspensions reflect.
     suspensions_checked: watch::Sender<u64>,
-}
-
-fn now_ns() -> u64 {
-    SystemClock::wall_clock_now().0
 }
 
 impl Service {

@@ -1,7 +1,7 @@
 //! A person's accounts, and what stands in the way of erasing them.
 
 use crate::protection::Protection;
-use crate::{PrivacyError, Service, now_ns};
+use crate::{PrivacyError, Service};
 use boxed_async::boxed;
 use controls_state::Controls;
 use controls_state::privacy::{ACCOUNTS_PER_COMMAND_MAX, Erasure, ErasureStage, days_after};
@@ -167,7 +167,7 @@ impl Review {
 impl Service {
     pub(crate) async fn review(&self) -> Result<Review, ReadError> {
         let (controls, holds) = (self.node.controls(), self.node.all_open_holds().await?);
-        let now_ns = now_ns().min(self.node.clock().trusted_now().0);
+        let now_ns = self.node.clock().trusted_now().0;
         node::run_query(move || Ok(Review::new(controls, holds, now_ns))).await
     }
 

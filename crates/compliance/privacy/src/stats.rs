@@ -1,6 +1,6 @@
 //! Counts of erasures, and the metrics of data protection. They name no account or person.
 
-use crate::{Service, now_ns};
+use crate::Service;
 use controls_state::privacy::{ErasureStage, days_after};
 use metrics::Exposition;
 use std::sync::PoisonError;
@@ -25,7 +25,7 @@ impl Service {
     /// Counts the erased accounts.
     #[must_use]
     pub fn erasure_counts(&self) -> ErasureCounts {
-        let (controls, now) = (self.node.controls(), now_ns());
+        let (controls, now) = (self.node.controls(), self.node.now().0);
         let version = (controls.privacy().revision(), now / MINUTE_NS);
         let mut cache = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         if cache.0 != version {

@@ -99,6 +99,11 @@ pub(crate) struct GatewayPort {
 }
 
 impl GatewayPort {
+    /// The ledger's time.
+    pub fn now(&self) -> ledger::TimestampNs {
+        self.state.gateway.now()
+    }
+
     /// Must be called on the server's runtime.
     pub(crate) fn new(state: &ApiState, call: &Call) -> Self {
         Self {

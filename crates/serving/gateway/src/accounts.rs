@@ -158,13 +158,17 @@ pub(crate) fn ledger_event(ledger: ledger::LedgerId) -> Event {
 }
 
 #[inline]
-pub(crate) fn transfer_event(transfer: &Transfer, [debit, credit]: [Option<AccountFacts>; 2]) -> Event {
+pub(crate) fn transfer_event(
+    transfer: &Transfer,
+    [debit, credit]: [Option<AccountFacts>; 2],
+    now: ledger::TimestampNs,
+) -> Event {
     let has_any_flag = |flags| transfer.flags.intersects(flags);
     Event {
         ledger: transfer.ledger.0,
         amount: transfer.amount.0,
         code: transfer.code.0,
-        backdated_days: crate::writes::accounting_dates::backdated_days(transfer),
+        backdated_days: crate::writes::accounting_dates::backdated_days(transfer, now),
         flags: Flags {
             pending: has_any_flag(TransferFlags::PENDING),
             post: has_any_flag(TransferFlags::POST_PENDING_TRANSFER),

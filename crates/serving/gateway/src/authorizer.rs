@@ -308,7 +308,7 @@ impl Authorizer {
             user.actor,
             action,
             via,
-            policy_environment(caller, &user, now),
+            policy_environment(&self.node, caller, &user, now),
         );
         match evaluator.verdict() {
             Verdict::Never => denied,
@@ -321,13 +321,18 @@ impl Authorizer {
     }
 }
 
-pub(crate) fn policy_environment(caller: &Caller, user: &CurrentUser<'_>, now: TimestampNs) -> Environment {
+pub(crate) fn policy_environment(
+    node: &Node,
+    caller: &Caller,
+    user: &CurrentUser<'_>,
+    session_now: TimestampNs,
+) -> Environment {
     let session = user.key.and_then(|key| key.session.as_ref());
     let second_factor_at = session.and_then(|session| session.second_factor);
     Environment {
         network: caller.client_ip,
-        time_s: now.0 / SECOND_NS,
-        second_factor_age_s: second_factor_at.map(|at| now.0.saturating_sub(at) / SECOND_NS),
+        time_s: node.now().0 / SECOND_NS,
+        second_factor_age_s: second_factor_at.map(|at| session_now.0.saturating_sub(at) / SECOND_NS),
     }
 }
 

@@ -13,7 +13,7 @@ use controls_state::compliance::{
 use data_encoding::BASE64;
 use foldhash::HashMap;
 use ledger::Transfer;
-use node::{Node, ReadError, SystemClock};
+use node::{Node, ReadError};
 use screening::{BirthDate, Hit, TextKind};
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
@@ -164,7 +164,7 @@ impl Run<'_> {
     fn findings(&self, flagged: Flagged) -> Vec<Finding> {
         let (target, transfer) = (flagged.target, flagged.transfer.as_ref());
         let json = flagged.json.as_slice();
-        let observation = observation(target, transfer, self.sender);
+        let observation = observation(target, transfer, self.sender, self.node.now().0);
         let occurrence = Occurrence {
             target,
             transfer,
@@ -410,7 +410,7 @@ fn holder_scope(account: u128) -> String {
     format!("holder {account}")
 }
 
-fn observation(target: Target, transfer: Option<&Transfer>, sender: &str) -> Observation {
+fn observation(target: Target, transfer: Option<&Transfer>, sender: &str, at: u64) -> Observation {
     let payment = transfer.map(|it| match it.pending_id.0 {
         0 => format!(
             "Transfer {} of {} minor units in ledger {}, from account {} to account {},",
@@ -434,7 +434,7 @@ fn observation(target: Target, transfer: Option<&Transfer>, sender: &str) -> Obs
     let accounts = transfer.map_or([holder, 0], |it| [it.debit_account_id.0, it.credit_account_id.0]);
     let transfers = transfer.map_or([0, 0], |it| [it.id.0, it.pending_id.0]);
     Observation {
-        at: SystemClock::wall_clock_now().0,
+        at,
         detail,
         accounts: accounts.into_iter().filter(|id| *id != 0).collect(),
         transfers: transfers.into_iter().filter(|id| *id != 0).collect(),

@@ -151,7 +151,7 @@ fn parse_cutoff(
     let through = through.trim();
     if through == "now" {
         // The writer's clock may be slightly behind this reading.
-        let recently = state.gateway.clock().trusted_now().0 - 1_000_000_000;
+        let recently = state.gateway.now().0 - 1_000_000_000;
         return Ok(recently.max(state.gateway.ledger_time().0 + 1));
     }
     // A year alone would be read as nanoseconds since 1970.

@@ -144,8 +144,7 @@ async fn read_upload(
             future_payments: choice("later", later, &FUTURE_PAYMENTS)?,
             confirmations: confirmation.into_iter().collect(),
             ..ImportOptions::new(
-                jiff::Timestamp::UNIX_EPOCH
-                    + std::time::Duration::from_nanos(state.gateway.clock().trusted_now().0),
+                jiff::Timestamp::UNIX_EPOCH + std::time::Duration::from_nanos(state.gateway.now().0),
             )
         },
         mapping: stored_mapping(state)?.ok_or(ApiError::NoPaymentMapping)?,
@@ -204,7 +203,7 @@ async fn list_receipts(state: ApiState, call: Call, input: Input) -> RestResult<
         .reads
         .receipts(call.auth_request(), before, limit + 1)
         .await?;
-    json_response(&receipt_list(receipts, limit))
+    json_response(&receipt_list(receipts, limit, state.gateway.now()))
 }
 
 async fn get_receipt(state: ApiState, call: Call, input: Input) -> RestResult<ReceiptPage> {
@@ -228,5 +227,9 @@ async fn get_receipt(state: ApiState, call: Call, input: Input) -> RestResult<Re
         .ledgers(request)
         .await
         .map(gateway::Filtered::into_inner);
-    json_response(&receipt_page(page, &ledgers.unwrap_or_default()))
+    json_response(&receipt_page(
+        page,
+        &ledgers.unwrap_or_default(),
+        state.gateway.now(),
+    ))
 }

@@ -9,7 +9,6 @@ use api_types::values::Decimal;
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::body::Bytes;
 use gateway::{Receipt, ReceiptEntry, UploadStatus};
-use node::SystemClock;
 use payments::{
     DryRun, ImportFailure, ImportOptions, ImportReport, Mapping, PaymentFile, PaymentsError,
     StatusReportHeader, WalkEvent, import_collecting, open_payments_from_bytes, write_status_report,
@@ -48,7 +47,7 @@ impl Upload {
         }
         budget::begin_changes()?;
         self.port.check_plan(sha256.clone())?;
-        let (id, started_at) = (u128::from(rand::random::<u64>()), SystemClock::wall_clock_now().0);
+        let (id, started_at) = (u128::from(rand::random::<u64>()), self.port.now().0);
         let time_left = self.call.deadline.saturating_duration_since(Instant::now());
         let mut receipt = Receipt {
             status: UploadStatus::Running,
@@ -175,7 +174,7 @@ impl Upload {
     }
 
     fn status_report(&self, report: &ImportReport) -> Result<String, ApiError> {
-        let created_at = SystemClock::wall_clock_now();
+        let created_at = self.port.now();
         let header = StatusReportHeader {
             message_id: format!("S{:x}", created_at.0),
             created_at,

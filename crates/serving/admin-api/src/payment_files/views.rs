@@ -8,7 +8,6 @@ use api_types::payment_files::{
 use api_types::values::Decimal;
 use gateway::{Filtered, PaymentOutcome, ReceiptEntry, UploadStatus, VisiblePayment, VisibleReceipt};
 use ledger::LedgerDescription;
-use node::SystemClock;
 use payments::{ImportReport, Issue, Outcome, PaymentReport, format_minor};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -166,8 +165,9 @@ fn receipt_summary(
         uploader,
         ..
     }: VisibleReceipt,
+    now: ledger::TimestampNs,
 ) -> ReceiptSummary {
-    let is_overdue = SystemClock::wall_clock_now().0 > receipt.deadline_at + RECEIPT_GRACE_NS;
+    let is_overdue = now.0 > receipt.deadline_at + RECEIPT_GRACE_NS;
     ReceiptSummary {
         id: Decimal(id),
         status: match receipt.status {
@@ -187,14 +187,18 @@ fn receipt_summary(
 }
 
 /// `receipts` has more than `limit` items if there is a further page.
-pub(super) fn receipt_list(receipts: Filtered<Vec<VisibleReceipt>>, limit: usize) -> ReceiptList {
+pub(super) fn receipt_list(
+    receipts: Filtered<Vec<VisibleReceipt>>,
+    limit: usize,
+    now: ledger::TimestampNs,
+) -> ReceiptList {
     ReceiptList {
         next_page: (receipts.len() > limit).then(|| receipts[limit - 1].written_at.0.to_string()),
         receipts: receipts
             .into_inner()
             .into_iter()
             .take(limit)
-            .map(receipt_summary)
+            .map(|receipt| receipt_summary(receipt, now))
             .collect(),
     }
 }
@@ -202,6 +206,7 @@ pub(super) fn receipt_list(receipts: Filtered<Vec<VisibleReceipt>>, limit: usize
 pub(super) fn receipt_page(
     page: Filtered<gateway::ReceiptPage>,
     ledgers: &[LedgerDescription],
+    now: ledger::TimestampNs,
 ) -> ReceiptPage {
     let gateway::ReceiptPage {
         receipt,
@@ -209,7 +214,7 @@ pub(super) fn receipt_page(
         has_more,
     } = page.into_inner();
     ReceiptPage {
-        receipt: receipt.map(receipt_summary),
+        receipt: receipt.map(|receipt| receipt_summary(receipt, now)),
         next_page: payments
             .last()
             .filter(|_| has_more)

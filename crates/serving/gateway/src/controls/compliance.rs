@@ -226,7 +226,7 @@ impl Controls {
     ) -> bool {
         let environment = Environment {
             network: caller.client_ip,
-            time_s: node::SystemClock::wall_clock_now().0 / crate::authorizer::SECOND_NS,
+            time_s: self.node.now().0 / crate::authorizer::SECOND_NS,
             second_factor_age_s: Some(0),
         };
         let policies = self.authorizer.policies(&self.node.access());

@@ -8,7 +8,6 @@ use controls_report::facts::{Approval, CardNumbers, DataKeys, Erasure, Facts, Re
 use controls_state::CaseKind;
 use controls_state::privacy::Privacy;
 use ledger::TimestampNs;
-use node::SystemClock;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -17,7 +16,7 @@ impl Controls {
     /// in proportion to the users, cases and erasures.
     #[must_use]
     pub fn control_facts(&self) -> Facts {
-        let (now, height) = (SystemClock::wall_clock_now(), self.node.status().height.0);
+        let (now, height) = (self.node.now(), self.node.status().height.0);
         let (access, controls, keys) = (
             self.node.access(),
             self.node.controls(),

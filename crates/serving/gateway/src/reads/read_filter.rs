@@ -67,6 +67,8 @@ pub(crate) struct ReadFilter {
     records: Option<Permissions>,
     /// For the totals of accounts that accompany a transfer.
     totals: Option<Permissions>,
+    /// The time against which a transfer that is not booked yet counts as backdated.
+    now: ledger::TimestampNs,
 }
 
 fn allows(permissions: Option<&Permissions>, event: &policy::Event) -> bool {
@@ -118,7 +120,11 @@ impl ReadFilter {
     }
 
     pub(crate) fn shows_transfer(&self, transfer: &Transfer, accounts: [Option<AccountFacts>; 2]) -> bool {
-        self.shows_all_records() || allows(self.records.as_ref(), &transfer_event(transfer, accounts))
+        self.shows_all_records()
+            || allows(
+                self.records.as_ref(),
+                &transfer_event(transfer, accounts, self.now),
+            )
     }
 }
 
@@ -143,6 +149,7 @@ impl Reads {
             (true, true) => permissions(action, Some(&LOOKUP_ACCOUNTS)).ok(),
         };
         Ok(ReadFilter {
+            now: self.node.now(),
             records: Some(permissions(action, via)?),
             totals,
         })
@@ -153,6 +160,7 @@ impl Reads {
         let access = self.node.access();
         let permissions = |action| self.authorizer.permissions(&access, caller, action, None).ok();
         ReadFilter {
+            now: self.node.now(),
             records: permissions(&LOOKUP_TRANSFERS),
             totals: permissions(&LOOKUP_ACCOUNTS),
         }

@@ -50,7 +50,7 @@ impl Users {
                 &new_policies,
                 user.actor,
                 request.action,
-                policy_environment(request.caller, &user, now),
+                policy_environment(&self.node, request.caller, &user, now),
             )
             .allows(&Event::default())
         {
@@ -75,7 +75,7 @@ impl Users {
         let manager = current_user(access, request.caller, now)?;
         // If the stored policies cannot be read, only an administrator gets this far.
         if let Some(old) = self.authorizer.policies(access) {
-            let environment = policy_environment(request.caller, &manager, now);
+            let environment = policy_environment(&self.node, request.caller, &manager, now);
             let (actions, actor) = (self.authorizer.actions.clone(), manager.actor.clone());
             let (new, deadline) = (new_policies.clone(), request.deadline);
             let check = move || {
@@ -105,7 +105,7 @@ impl Users {
         };
         let environment = Environment {
             network: caller.client_ip,
-            time_s: SystemClock::wall_clock_now().0 / SECOND_NS,
+            time_s: self.node.now().0 / SECOND_NS,
             second_factor_age_s: Some(0),
         };
         let governed = self

@@ -5,20 +5,20 @@ use crate::{AuthError, Request, Writes};
 use boxed_async::boxed;
 use controls_state::accounting_dates::{CLOSING_MARKER, DATE_MARKER, stated_second};
 use jiff::civil::Date;
-use ledger::{TransactionHead, Transfer, TransferId};
-use node::{SystemClock, TransferRecord};
+use ledger::{TimestampNs, TransactionHead, Transfer, TransferId};
+use node::TransferRecord;
 
 const SECOND_NS: u64 = 1_000_000_000;
 const DAY_S: u64 = 86_400;
 
 /// What policies see of an accounting date: 0 without one or for today, and 1 for yesterday.
 #[inline]
-pub(crate) fn backdated_days(transfer: &Transfer) -> u16 {
+pub(crate) fn backdated_days(transfer: &Transfer, now: TimestampNs) -> u16 {
     let Some(last_second) = stated_second(transfer) else {
         return 0;
     };
     let booked_at = match transfer.timestamp.0 {
-        0 => SystemClock::wall_clock_now().0,
+        0 => now.0,
         time => time,
     };
     let days = (booked_at / SECOND_NS)
@@ -56,7 +56,7 @@ impl Writes {
         let zone = self.time_zone()?.zone;
         let first_second =
             |day: Date| u32::try_from(day.to_zoned_datetime(zone.clone()).ok()?.timestamp().as_second()).ok();
-        let now = self.node.clock().trusted_now().0;
+        let now = self.node.now().0;
         let has_begun = first_second(date).is_some_and(|second| u64::from(second) * SECOND_NS <= now);
         let next_day = date.tomorrow().ok().and_then(first_second).filter(|_| has_begun);
         let last_second =

@@ -141,7 +141,7 @@ fn denied_effects(
             if evaluated.is_multiple_of(DEADLINE_CHECK_INTERVAL) && Instant::now() > deadline {
                 return Err(AuthError::DeadlineExceeded);
             }
-            let event = transfer_event(effect, transfer_accounts.for_transfer(index));
+            let event = transfer_event(effect, transfer_accounts.for_transfer(index), now);
             let released_amount = holds
                 .resolved_by(effect)
                 .map_or(0, |hold| hold.amount.0 - effect.amount.0);

@@ -37,11 +37,14 @@ impl Writes {
                 .map(|it| it.transfer.unwrap_or_default())
                 .collect();
             let transfer_accounts = self.transfer_accounts(deadline, &transfers).await?;
+            let now = self.node.now();
             for (index, (id, inspected)) in ids.iter_mut().zip(inspected).enumerate() {
                 let is_allowed = match (inspected.record, &inspected.transfer) {
-                    (_, Some(transfer)) => {
-                        permissions.allows(&transfer_event(transfer, transfer_accounts.for_transfer(index)))
-                    }
+                    (_, Some(transfer)) => permissions.allows(&transfer_event(
+                        transfer,
+                        transfer_accounts.for_transfer(index),
+                        now,
+                    )),
                     (TransferRecord::Failed { .. }, None) => true,
                     (_, None) => false,
                 };

@@ -75,7 +75,7 @@ pub fn update_beside(archive: &Store, ledger: &str, key_file: &Path, keys: &KeyR
     Ok(())
 }
 
-/// The copies in all archives of a standalone node.
+/// The copies in all archives of a ledger.
 #[derive(Clone)]
 pub struct KeyStoreCopies {
     archives: Vec<ArchiveLocation>,
@@ -128,7 +128,7 @@ impl KeyStoreCopies {
     }
 
     /// Keeps the copies current, and lets no erasure finish while an older one is left.
-    pub(crate) fn maintain(self, node: &Node, tasks: &mut TaskRunner) -> Result<()> {
+    pub(crate) fn maintain(self, node: &Node, is_standalone: bool, tasks: &mut TaskRunner) -> Result<()> {
         let copies = self.clone();
         node.account_keys().replace_copies_with(Box::new(move |set| {
             copies
@@ -138,6 +138,7 @@ impl KeyStoreCopies {
         let task = CopyTask {
             copies: self,
             node: node.clone(),
+            is_standalone,
             polled: None,
             checked: None,
         };
@@ -148,6 +149,8 @@ impl KeyStoreCopies {
 struct CopyTask {
     copies: KeyStoreCopies,
     node: Node,
+    /// Of several nodes, only the writer maintains the copies.
+    is_standalone: bool,
     /// The key set and the number of its destructions at the last poll, and when that was.
     polled: Option<((Option<u32>, u64), Instant)>,
     /// The newest bundles when the archives were last found restorable, and when that was.
@@ -156,6 +159,11 @@ struct CopyTask {
 
 impl CopyTask {
     fn check_if_due(&mut self) {
+        if !self.is_standalone && !self.node.is_first_writer() {
+            (self.polled, self.checked) = (None, None);
+            self.node.problems().set(&NO_BUNDLE, None);
+            return;
+        }
         let controls = self.node.controls();
         let keys = (
             controls.privacy().keys().map(|it| it.id),

@@ -8,6 +8,7 @@ mod addresses;
 mod control;
 mod etcd_leader;
 mod impair;
+mod key_store;
 mod links;
 mod local;
 mod problems;

@@ -391,7 +391,7 @@ impl LocalCluster {
                 topology::install_host_files(host, &render(&self.topology, host, machine, &secrets))?;
             }
         }
-        Ok(())
+        crate::key_store::create_default(self)
     }
 
     /// Creates the hosts' network namespaces or, on loopback, checks that the ports are free.

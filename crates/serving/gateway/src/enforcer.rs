@@ -165,6 +165,12 @@ impl Enforcer {
         self.node.clock()
     }
 
+    /// Whether the node has a store for account keys.
+    #[must_use]
+    pub fn has_key_store(&self) -> bool {
+        self.node.account_keys().store().is_ok()
+    }
+
     /// See [`Node::probe_health`].
     pub fn probe_health(&self) -> bool {
         self.node.probe_health()

@@ -92,6 +92,10 @@ fn copy_directory(from: &Path, to: &Path) -> Result<()> {
     let entries = fs::read_dir(from).with_context(|| format!("cannot read {}", from.display()))?;
     for entry in entries {
         let entry = entry?;
+        // An erasure could not destroy the keys in a bundle. The archive keeps a replaceable copy of them.
+        if entry.file_name() == topology::DEFAULT_KEY_STORE {
+            continue;
+        }
         let to = to.join(entry.file_name());
         match entry.path().is_dir() {
             true => copy_directory(&entry.path(), &to)?,

@@ -34,9 +34,21 @@ pub struct RejoinArgs {
     within_seconds: u64,
 }
 
-fn open_cipher(keys: storage::KeyRing, privacy: Option<&topology::Privacy>) -> Result<node::MetadataCipher> {
-    let store = privacy.map(|it| key_providers::open_key_store(&it.key_store, it.vault_settings()));
-    let cipher = node::MetadataCipher::new(keys, store.transpose()?);
+fn open_cipher(
+    keys: storage::KeyRing,
+    key_file: &std::path::Path,
+    privacy: Option<&topology::Privacy>,
+) -> Result<node::MetadataCipher> {
+    let store = match privacy {
+        Some(named) => Some(key_providers::open_key_store(
+            &named.key_store,
+            named.vault_settings(),
+        )?),
+        None => super::key_store::KeyStoreArgs { key_store: None }
+            .or_beside(key_file)
+            .open()?,
+    };
+    let cipher = node::MetadataCipher::new(keys, store);
     cipher.account_keys().load_published()?;
     Ok(cipher)
 }

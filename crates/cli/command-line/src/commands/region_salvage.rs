@@ -51,7 +51,7 @@ pub fn run(args: &SalvageArgs) -> Result<()> {
         connect,
         key_file: &args.key_file,
         archives: config.and_then(|it| it.archive).map(|it| it.pruned_blocks()),
-        open_cipher: &|keys| args.key_store.cipher(keys),
+        open_cipher: &|keys| args.key_store.or_beside(&args.key_file).cipher(keys),
         after_height: args.after_height,
         leave_out: &args.leave_out.leave_out,
     };

@@ -123,8 +123,12 @@ impl Archiving {
         ))?;
         tasks.spawn(uploading::MergeTask::new(shared.clone(), merge_receiver))?;
         tasks.spawn(uploading::UploadTask::new(shared.clone(), merge_sender))?;
-        if settings.is_self_contained {
-            crate::key_store_copy::KeyStoreCopies::new(settings, node).maintain(node, tasks)?;
+        if node.shard() == node::ShardId::FIRST {
+            crate::key_store_copy::KeyStoreCopies::new(settings, node).maintain(
+                node,
+                settings.is_self_contained,
+                tasks,
+            )?;
         }
         Ok(Self { shared })
     }

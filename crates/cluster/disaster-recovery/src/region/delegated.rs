@@ -88,11 +88,12 @@ pub(super) fn fetch_list(
             .context("[archive]: is missing")?;
         let config: ArchiveConfig =
             serde_json::from_value(serde_json::to_value(topology::Archive { drill: None, ..table })?)?;
-        let keys = backup::restore_target::read_keys(&control.secrets_dir.join(topology::KEYS_FILE))?;
+        let key_file = control.secrets_dir.join(topology::KEYS_FILE);
+        let keys = backup::restore_target::read_keys(&key_file)?;
         let store = archive::Store::open(&config.place)?;
         let loss = ArchivedLoss::read(&store, &keys, &failover.archive_name(), &rejoin.leave_out)?;
         loss.write_list(
-            &(options.open_cipher)(keys, control.topology.privacy.as_ref())?,
+            &(options.open_cipher)(keys, &key_file, control.topology.privacy.as_ref())?,
             &file,
         )
     };

@@ -17,8 +17,8 @@ use std::time::Duration;
 use storage::KeyRing;
 use topology::{Host, KEYS_FILE, Privacy, Region, RegionKind, Role, Topology};
 
-/// Opens the cipher for customer text, with the key store if there is one.
-pub type OpenCipher = fn(KeyRing, Option<&Privacy>) -> Result<MetadataCipher>;
+/// Opens the cipher for customer text, with the named key store or else the default one beside the key file.
+pub type OpenCipher = fn(KeyRing, &std::path::Path, Option<&Privacy>) -> Result<MetadataCipher>;
 
 /// Which region rejoins, and what becomes of its lost writes.
 pub struct RejoinOptions<'a> {

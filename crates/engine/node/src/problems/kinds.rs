@@ -189,11 +189,11 @@ pub const INDEX_DAMAGED: ProblemKind = ProblemKind {
 
 pub const NO_BUNDLE: ProblemKind = ProblemKind {
     code: "NOD-0058",
-    title: "the archive cannot be restored without this node's disk",
+    title: "the archive cannot be restored without this ledger's machines",
     effect: Reported,
     // A setup makes the bundle after the first upload.
     grace_s: 600,
-    remedy: "Run `shanraq backup bundle` on this machine, and keep the recovery key elsewhere.",
+    remedy: "Run `shanraq backup bundle` on a standalone node's machine, or `shanraq cluster bundle`, and keep the recovery key elsewhere.",
 };
 
 pub const WEBHOOK_FAILING: ProblemKind = ProblemKind {
@@ -202,4 +202,12 @@ pub const WEBHOOK_FAILING: ProblemKind = ProblemKind {
     effect: Reported,
     grace_s: 20,
     remedy: "See `shanraq webhook list`, and repair or remove the endpoint.",
+};
+
+pub const NO_KEY_STORE: ProblemKind = ProblemKind {
+    code: "NOD-0060",
+    title: "new names cannot be erased",
+    effect: Reported,
+    grace_s: 0,
+    remedy: "Name a key store in `privacy.key_store`; see docs/how-to/erase-personal-data.md.",
 };

@@ -72,6 +72,11 @@ fn all_problems(state: &ApiState) -> Vec<Problem> {
             )
         }),
     );
+    let lacks_key_store = state.cluster.is_some() && !awaits_upgrade && !state.gateway.has_key_store();
+    list.set(
+        &problems::NO_KEY_STORE,
+        lacks_key_store.then(|| "the cluster has no store for account keys".to_owned()),
+    );
     let failing = state
         .deliveries
         .logs()

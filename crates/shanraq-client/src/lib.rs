@@ -26,6 +26,13 @@
 //! # Ok(ledger)
 //! # }
 //! ```
+//!
+//! # File map
+//!
+//! - Options and the default timeout: this file. Addresses and keep-alive: `connections.rs`.
+//! - Batching, retries and backoff: `driver.rs`. Unknown outcomes: `driver/failures.rs`. Errors: `error.rs`.
+//! - Reads: `reads.rs`. The change feed: `feed.rs`. Scheduled transfers: `schedule.rs`.
+//! - Retries over REST: `rest.rs`. Payments and refunds: `money.rs`. Captures: `money/holds.rs`.
 
 #![deny(missing_docs)]
 

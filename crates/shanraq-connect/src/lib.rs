@@ -4,6 +4,12 @@
 //! waiting forever on an unresponsive server. Each protocol has one function that opens a connection and one
 //! options type. The crate knows nothing about application messages, does not choose among servers, and does
 //! not retry.
+//!
+//! # File map
+//!
+//! - Connections and their timeouts: `grpc.rs`, `http.rs`, `postgres/`.
+//! - Addresses: `address.rs`. Secret files: `secret.rs`. Proxies: `proxy.rs`.
+//! - Reloading certificates: `tls/credentials.rs`. Client certificates: `tls/client_auth.rs`.
 
 #![deny(missing_docs)]
 

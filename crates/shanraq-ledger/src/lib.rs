@@ -4,6 +4,16 @@
 //! The ledger holds balances, open pending transfers with their expiry times, and used ids that are not yet
 //! archived. It is deterministic: the same state, time and command always produce the same state and outcome.
 //! It must not read clocks, use randomness, perform I/O, spawn threads or hold configuration.
+//!
+//! # File map
+//!
+//! - Fields and flags: `types.rs`. Result codes: `result.rs`. Rules versions and the batch limit: this file.
+//! - Creating accounts: `create_accounts.rs`. A ledger's currency and scale: `describe.rs`.
+//! - Transfers and their balance checks: `transfers.rs`, `balance.rs`.
+//! - Posting, voiding and expiring holds: `resolve.rs`, `expiry.rs`. Scheduled transfers: `schedule.rs`.
+//! - Linked chains: `chain.rs`. Transactions with several legs: `transaction.rs`.
+//! - Retries of a used id: `exists.rs`. Imported timestamps: `import.rs`.
+//! - The headers before a transfer's encrypted text: `envelope.rs`. The snapshot format: `snapshot.rs`.
 
 #![deny(missing_docs)]
 

@@ -3,6 +3,13 @@
 //! This crate contains the gRPC types generated from `proto/shanraq` and their conversions, flag and trailer
 //! names, the metadata format, id derivation from idempotency keys, and currency decimals. Both the node and
 //! the client depend on it, so it must not depend on either.
+//!
+//! # File map
+//!
+//! - Conversions of the gRPC types: `convert.rs`. Flag names: `flags.rs`.
+//! - Trailer names and message sizes: this file. Limits of metadata: `metadata.rs`.
+//! - Ids derived from idempotency keys: `ids.rs`. Ids on shards: `placement.rs`.
+//! - Default currency scales: `currencies.rs`.
 
 #![deny(missing_docs)]
 

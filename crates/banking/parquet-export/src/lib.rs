@@ -4,6 +4,11 @@
 //! of exporters agree on one sequence. The files hold no metadata. `docs/reference/parquet-export.md` has the layout.
 //!
 //! Every call blocks the calling thread and must not be made from within an async runtime.
+//!
+//! # File map
+//!
+//! - Exporting from the index: `exporter.rs`. Verifying against the journal: `verify.rs`.
+//! - The files: `file.rs`. Their columns: `columns.rs`. The manifest: `manifest.rs`.
 
 mod columns;
 mod exporter;

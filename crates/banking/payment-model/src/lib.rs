@@ -2,6 +2,13 @@
 //! interface to the ledger.
 //!
 //! It reads no payment file, so that an edit in the importer does not rebuild the gateway.
+//!
+//! # File map
+//!
+//! - Payments: `payment.rs`. Reason codes: `outcome.rs`.
+//! - Account numbers: `identifiers/iban.rs`. Currencies: `iso4217.rs`.
+//! - The mapping file: `mapping/file.rs`. Its CSV columns: `mapping/csv.rs`. Resolving accounts:
+//!   `mapping.rs`.
 
 pub mod account_names;
 pub mod calendar;

@@ -5,6 +5,11 @@
 //! text is read once, into a [`StatedPayment`], which the controls share.
 //!
 //! This crate must not authorize or store anything. The gateway hides the ancestors that a caller may not read; controls see all of them.
+//!
+//! # File map
+//!
+//! - A transfer's transaction, hold and original: `ancestry.rs`. What it inherits: `inheritance.rs`.
+//! - Stated text: `stated.rs`. Parties: `party.rs`. The combined result: `facts.rs`.
 
 mod ancestry;
 mod facts;

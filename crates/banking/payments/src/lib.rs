@@ -8,6 +8,17 @@
 //!
 //! The modules form layers, and each uses only those before it: `readers`, `planning`, `booking` and `reports`.
 //! The types that they share come from `payment-model`, and are re-exported here.
+//!
+//! # File map
+//!
+//! - Detecting a file's type: `readers/reading.rs`. Its size limit: `readers/verified_file.rs`.
+//! - `pain.001`: `readers/pain001.rs`, `readers/pain001/`.
+//! - CSV rows: `readers/csv_reader.rs`. Their amounts and dates: `readers/csv_reader/cells.rs`.
+//! - Journals and charts of accounts in CSV: `readers/accounting_files.rs`.
+//! - A payment's transfer: `planning/plan.rs`. Its stored text: `planning/metadata.rs`.
+//! - Duplicate detection: `planning/identity.rs`, `planning/duplicates.rs`.
+//! - The steps of an import: `booking/import.rs`, `booking/run.rs`. Opening balances: `booking/opening.rs`.
+//! - Status reports: `reports/pain002.rs`. Statements: `reports/statement/`. The demo bank: `demo.rs`.
 
 mod booking;
 pub mod demo;

@@ -5,6 +5,14 @@
 //!
 //! This crate must not open files, read a clock or draw randomness. Reading and planning stop when the request's
 //! [`budget`] refuses them, but applying a record never does. See `docs/reference/reconciliation.md`.
+//!
+//! # File map
+//!
+//! - Statement formats: `camt.rs`, `mt940.rs`. Size limits: `input.rs`.
+//! - Admitting a statement: `book/intake.rs`. Planning its import: `book/import.rs`.
+//! - Matching: `book/matching.rs`, `references.rs`, `book/counterparty.rs`.
+//! - Breaks: `book.rs`. Manual matches: `book/settlements.rs`.
+//! - The proof of the balance: `book/proof.rs`. The stored form: `book/record.rs`.
 
 #![deny(missing_docs)]
 

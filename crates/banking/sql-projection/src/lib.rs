@@ -7,6 +7,12 @@
 //! `docs/explanation/sql-projection.md`.
 //!
 //! Every call blocks the calling thread and must not be made from within an async runtime.
+//!
+//! # File map
+//!
+//! - Migrations: `schema/`. Rows: `rows.rs`. SQL statements: `target.rs`.
+//! - Steps and retries: `projector.rs`. Retention: `retention.rs`. The check against the ledger: `check.rs`.
+//! - WAL throttling: `throttle.rs`. Pauses for bursts: `burst.rs`.
 
 mod burst;
 mod check;

@@ -3,6 +3,11 @@
 //! The allocator counts bytes per thread, so the memory of a request is measured, not estimated. Code whose memory or time grows
 //! with its input calls [`checkpoint`] for each item, and [`reserve`] before one large allocation. Outside a request, as on the
 //! command line and during replay, both do nothing.
+//!
+//! # File map
+//!
+//! - The division of the budget: `shares.rs`, `pools.rs`.
+//! - Measuring a request: `scope.rs`. Its waits and cancellation: `allowance.rs`.
 
 mod allowance;
 mod headroom;

@@ -5,6 +5,12 @@
 //! amount, a phone number or a longer number. The detector catches mistakes, not deliberate encodings.
 //!
 //! Every function takes linear time. This crate does no I/O, and no error or `Debug` output shows a digit.
+//!
+//! # File map
+//!
+//! - Lengths, issuer prefixes and the Luhn check: `number.rs`.
+//! - Searching text with separators: `scan.rs`. Searching JSON: `json.rs`.
+//! - Exceptions: `context.rs`, `iban.rs`.
 
 #![deny(missing_docs)]
 

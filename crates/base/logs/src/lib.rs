@@ -5,6 +5,12 @@
 //! ([`LineParser`]), reads files from a given time ([`LogFile`]), and builds and interprets `_bulk` requests
 //! ([`bulk`]). It must not use the network, start a process, or pass on customer data that a service wrote to
 //! its log.
+//!
+//! # File map
+//!
+//! - The record format: `record.rs`. Each service's parser: `formats.rs`.
+//! - What may leave the database's log: `postgres.rs`.
+//! - The log store's protocol: `bulk.rs`. Its setup files: `../store/`.
 
 pub mod bulk;
 mod file;

@@ -2,6 +2,11 @@
 //!
 //! Unless noted otherwise, a workload drives a real server process over loopback. Every report includes the
 //! machine, the command line and the seed.
+//!
+//! # File map
+//!
+//! - Closed loops: `workloads.rs`. Offered loads: `open_loop.rs`. Their traffic: `traffic.rs`.
+//! - Real payments: `real_payments.rs`. Long histories: `large_history.rs`. Shards: `shards/`.
 
 #[macro_use]
 extern crate logs;

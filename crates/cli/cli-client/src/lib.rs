@@ -1,5 +1,11 @@
 //! The blocking clients with which the command line reaches a node: gRPC for accounts and transfers, REST for
 //! administration, and credential files.
+//!
+//! # File map
+//!
+//! - The clients, with their timeouts and retries: `grpc.rs`, `admin_client.rs`.
+//! - Parsing amounts: `amount.rs`. The stored API key: `key_file.rs`.
+//! - Import locks: `port/import_lock.rs`. Booking the demo bank: `demo.rs`.
 
 #[macro_use]
 extern crate logs;

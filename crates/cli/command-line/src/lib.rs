@@ -2,6 +2,12 @@
 //! them to exit codes.
 //!
 //! It must not know the commit at compile time, or every commit would rebuild it.
+//!
+//! # File map
+//!
+//! - Each command has a file in `commands/`, and joins a group in `groups.rs`.
+//! - Help: `help.rs`. Hints for mistakes: `usage.rs`. Output formats: `output.rs`. Prompts: `terminal.rs`.
+//! - Time arguments: `time_arg.rs`. Former names of environment variables: `aliases.rs`.
 
 #[macro_use]
 extern crate logs;

@@ -1,6 +1,10 @@
 //! Replays lost history, and reports every outcome that differs from the original.
 //!
 //! The node reproduces the items that have a valid proof. The others are sent as ordinary requests, in their place.
+//!
+//! # File map
+//!
+//! - Items without a proof: `ordinary.rs`. Reused ids: `conflicts.rs`.
 
 mod conflicts;
 mod ordinary;

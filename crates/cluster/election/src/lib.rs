@@ -7,6 +7,11 @@
 //!
 //! An [`Elector`] runs on its own thread and event loop, so that a busy server cannot delay it. Its async
 //! functions may be awaited from any runtime, and its other functions called from any thread.
+//!
+//! # File map
+//!
+//! - The lease's duration and other options: `options.rs`. Renewal: `campaign.rs`.
+//! - The next action: `plan.rs`. Missed heartbeats: `state.rs`. Confirmation for reads: `confirm.rs`.
 
 mod campaign;
 mod clock;

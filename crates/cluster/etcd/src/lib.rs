@@ -9,6 +9,11 @@
 //! would then need. Instead `protox` compiles `proto/etcd.proto`, a subset of etcd's API, for `tonic`; extend
 //! that file by hand as needed. Addressing endpoints individually also lets a lease renewal and the read that
 //! proves it go to the same endpoint.
+//!
+//! # File map
+//!
+//! - Endpoints, timeouts and hedging: `client.rs`. Member status: `maintenance.rs`.
+//! - Errors and unknown outcomes: `error.rs`.
 
 mod client;
 mod error;

@@ -3,6 +3,11 @@
 //! This crate defines and validates the settings, stores them in etcd with their history, and applies them on
 //! each node. Safety must never depend on it: no setting affects the ledger's rules, durability or leader
 //! election. It is also optional at runtime: without etcd, a node keeps its last settings.
+//!
+//! # File map
+//!
+//! - The settings and their ranges: `settings.rs`. Validation: `document.rs`. History: `store.rs`.
+//! - Distribution to nodes: `follow.rs`. Distribution between regions: `exchange.rs`.
 
 mod cache;
 mod document;

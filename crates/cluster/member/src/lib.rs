@@ -4,6 +4,14 @@
 //! This crate decides when a node is promoted, where a follower gets its blocks, and which node serves a
 //! request. It must not know the API's wire formats or rely on the election for safety: the journal is what
 //! fences a second writer.
+//!
+//! # File map
+//!
+//! - Following the journal: `follow.rs`. Following the writer: `feed.rs`. Staleness: `freshness.rs`.
+//! - Heartbeats: `heartbeat.rs`. Promotion and stepping down: `leadership.rs`.
+//! - Handover, and locating the writer: `member.rs`. Clock checks: `clocks.rs`.
+//! - Failover reports: `report.rs`.
+//! - Renewing a region's permit: `region/permit.rs`. Moving the home: `region/controller.rs`.
 
 mod clocks;
 mod error;

@@ -5,6 +5,12 @@
 //!
 //! The same rules and payments always give the same alerts. This crate reads no clock, opens no file, and
 //! never refuses a payment. `docs/reference/monitoring-rules.md` describes the rules and their limits.
+//!
+//! # File map
+//!
+//! - The kinds of rule: `alert.rs`. Their parameters: `rules.rs`. Their defaults: `settings.rs`.
+//! - The checks: `monitor.rs`, `monitor/cycle.rs`, `monitor/pass_through.rs`.
+//! - When a match opens a case: `monitor/cases.rs`. Backtests: `backtest.rs`, `csv_file.rs`.
 
 #![deny(missing_docs)]
 

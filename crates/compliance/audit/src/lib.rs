@@ -4,6 +4,12 @@
 //! No commit ever waits for this crate. It does not authorize its callers, and starts no threads that outlive a
 //! call: the API server calls [`Trail::sync_records`] and [`Trail::maintain`] periodically. Unless a method says
 //! otherwise, it blocks.
+//!
+//! # File map
+//!
+//! - Recording: `recorder.rs`, `spool.rs`. Searching: `search.rs`.
+//! - The log and its checkpoints: `log.rs`. Proofs: `proofs.rs`. Witnesses: `witness.rs`.
+//! - Intrusion rules and thresholds: `detection/rules.rs`. What they suspend: `detection/suspension.rs`.
 
 mod batches;
 mod detection;

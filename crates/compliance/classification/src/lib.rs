@@ -2,6 +2,10 @@
 //!
 //! The classes are in `fields.csv`. This crate's tests compare that file with the OpenAPI specification, the
 //! protobuf files and the SQL migrations. The crate must not use the network, read clocks or hold a key.
+//!
+//! # File map
+//!
+//! - The anonymized export: `export.rs`. Its columns: `export/records.rs`. Rounding: `export/rounding.rs`.
 
 #![deny(missing_docs)]
 

@@ -3,6 +3,14 @@
 //!
 //! The replicated state in [`controls_state::compliance`] makes every decision; this crate only reports to it what it finds.
 //! It must not authorize anything, and its background work must not delay a commit.
+//!
+//! # File map
+//!
+//! - Screening: `screener.rs`. Which fields hold names: `names.rs`. Cleared hits: `screener/run.rs`.
+//! - Country rules: `screener/countries.rs`. List updates: `screener/updates.rs`, `rescreen.rs`.
+//! - Feeding transaction monitoring: `monitoring.rs`. Its backpressure: `monitoring/backpressure.rs`.
+//! - Reconciliation books: `books.rs`. Totals by accounting date: `dated_books.rs`.
+//! - Seals of closed periods: `periods.rs`, `seal_checks.rs`. Integrity checks: `integrity.rs`.
 
 #![deny(missing_docs)]
 

@@ -5,6 +5,11 @@
 //! current evidence. Facts hold no name and no id, so a report cannot identify a customer, an account or a user.
 //!
 //! The crate must not perform I/O or read clocks.
+//!
+//! # File map
+//!
+//! - The controls and their requirements: `table.rs`. Checks and thresholds: `checks.rs`.
+//! - What a node gathers: `facts.rs`. The report as HTML: `html.rs`.
 
 #![deny(missing_docs)]
 

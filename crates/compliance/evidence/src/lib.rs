@@ -2,6 +2,12 @@
 //! and receipts for statements. `docs/reference/audit-formats.md` specifies the formats.
 //!
 //! The binary `shanraq-verify` is built from this crate alone. It must not depend on a node or use the network.
+//!
+//! # File map
+//!
+//! - Audit records: `record.rs`. Exports: `export.rs`. Proofs and receipts: `proof.rs`.
+//! - The verifier: `command.rs`. Its trusted keys: `trust.rs`.
+//! - Its checks of blocks: `history.rs`. Of approvals: `review.rs`. Of missing records: `streams.rs`.
 
 #![deny(missing_docs)]
 

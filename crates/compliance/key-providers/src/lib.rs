@@ -3,6 +3,11 @@
 //!
 //! A key file names its provider and the provider's settings. [`install`] lets `storage::KeyRing` read such
 //! files. Errors never contain a key, a token or a PIN.
+//!
+//! # File map
+//!
+//! - Vault: `vault/`. Its logins: `vault/auth.rs`. An HSM: `pkcs11.rs`.
+//! - Settings: `settings.rs`. Retries: `backoff.rs`. The key store in Vault: `key_store.rs`.
 
 mod backoff;
 mod key_store;

@@ -4,6 +4,12 @@
 //! comparisons are evaluated directly, because calling Cedar for every transfer of a batch would cost more
 //! than booking it. Cedar evaluates every other expression. This crate does no I/O and does not authenticate
 //! anyone.
+//!
+//! # File map
+//!
+//! - The built-in roles' permissions: `roles.cedar`. Decisions: `grant.rs`.
+//! - Actions: `action.rs`. Attributes: `event.rs`.
+//! - Validation: `policies.rs`. Size limits: `source.rs`. Lint: `lint.rs`. Comparison: `compare.rs`.
 
 #![deny(missing_docs)]
 

@@ -3,6 +3,11 @@
 //!
 //! The replicated state in [`controls_state::privacy`] makes every decision, and each step here resumes from it after a crash
 //! or a failover. The crate must not authorize anything, or delay a commit.
+//!
+//! # File map
+//!
+//! - What blocks an erasure: `person.rs`, `protection.rs`. Suspended erasures: `suspension.rs`.
+//! - Destroying keys: `destruction.rs`. The retention job: `expiry.rs`.
 
 #![deny(missing_docs)]
 

@@ -13,6 +13,16 @@
 //! assert_eq!(hits[0].reference, "X-1");
 //! # Ok::<(), screening::ListError>(())
 //! ```
+//!
+//! # File map
+//!
+//! - A reader for each publisher: `readers/`. Size limits: this file.
+//! - The default threshold: `matcher/mod.rs`. The score's costs: `matcher/score.rs`.
+//! - Word weights: `matcher/name.rs`. Spelling distance: `matcher/spelling.rs`.
+//! - Transliteration and disguises: `matcher/words.rs`. Titles and legal forms: `matcher/lexicon.rs`.
+//! - Candidates: `matcher/shortlist.rs`. Chance matches: `matcher/chance.rs`.
+//! - Explanations: `matcher/explanation.rs`.
+//! - Dates of birth: `birth.rs`. Countries: `countries.rs`. Bank codes and account numbers: `identifier.rs`.
 
 #![deny(missing_docs)]
 

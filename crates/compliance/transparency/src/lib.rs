@@ -2,6 +2,11 @@
 //! checkpoints and cosignatures, and `tlog-proof` files.
 //!
 //! The crate does not know what the log's entries are, and must not perform I/O.
+//!
+//! # File map
+//!
+//! - Trees and proofs: `tree.rs`. Proof files: `proof_file.rs`.
+//! - Checkpoints: `checkpoint.rs`. Cosignatures: `keys.rs`.
 
 #![deny(missing_docs)]
 

@@ -8,6 +8,11 @@
 //! - The desired count is always between `min_readers` and `max_readers`.
 //! - A forecast only adds or keeps readers. Removing one takes measured load, or a hard budget.
 //! - The crate does no I/O, reads no clock and draws no randomness.
+//!
+//! # File map
+//!
+//! - The decision: `planner.rs`. Its settings: `policy.rs`. Its backtest: `backtest.rs`.
+//! - Its inputs: `forecast.rs`, `peaks.rs`, `latency.rs`, `budget.rs`.
 
 mod backtest;
 mod budget;

@@ -2,6 +2,10 @@
 //!
 //! Every step writes the key file, distributes it, and waits until all processes have loaded it. The key file
 //! is the only state, so an interrupted command continues when it is run again. No step removes a key.
+//!
+//! # File map
+//!
+//! - The steps: `rotation.rs`. Reaching a node or a cluster: `deployment.rs`. Loaded keys: `status.rs`.
 
 mod deployment;
 mod locked_file;

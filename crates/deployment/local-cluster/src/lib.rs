@@ -3,6 +3,11 @@
 //! A [`Supervisor`] starts the processes of all hosts, and [`observe`] reports their state. The `topology`
 //! crate renders their configuration. This crate must not know the ledger's rules, and the ledger's safety
 //! must not depend on it.
+//!
+//! # File map
+//!
+//! - The cluster: `local.rs`. Its processes: `supervisor.rs`. Its status: `status.rs`.
+//! - Partitions: `links.rs`. Impaired links: `relay.rs`. Links between regions: `wan.rs`.
 
 mod addresses;
 mod control;

@@ -4,6 +4,11 @@
 //! parsing ([`Certificate`]), revocation lists, storage in a directory ([`Store`]) and tolerant PEM parsing.
 //! It must not open sockets, read the clock (time is an argument), or depend on the services that use
 //! certificates.
+//!
+//! # File map
+//!
+//! - Authorities and the contents of certificates: `authority.rs`. Identities: `identity.rs`.
+//! - Revocation lists: `revocation.rs`. The directory: `store.rs`.
 #![deny(missing_docs)]
 
 mod authority;

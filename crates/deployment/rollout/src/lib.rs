@@ -3,6 +3,17 @@
 //!
 //! It reaches hosts through the [`HostManager`] trait. The `topology` crate renders their configuration. This
 //! crate must not know the ledger's rules, and the ledger's safety must not depend on it.
+//!
+//! # File map
+//!
+//! - Installing: `setup.rs`. Previewing a change: `preview.rs`. Applying it: `apply.rs`.
+//! - The order of restarts: `plan.rs`. Upgrade and rollback: `upgrade.rs`.
+//! - Health checks: `health_check.rs`. When a change counts as degraded: `request_stats.rs`.
+//! - Cluster status: `remote_status.rs`. Switchover: `handover.rs`. Rejoining a host: `rejoin.rs`.
+//! - Major upgrades of the database: `postgres_upgrade/`. Third-party versions: `versions.rs`.
+//! - Replacing pods: `pods/replacement.rs`. The Helm chart's jobs: `helm/setup.rs`.
+//! - Refused Helm releases: `helm/record.rs`. Rotating their secrets: `helm/setup/rotation.rs`.
+//! - The checks of `shanraq doctor`: `doctor/`.
 
 mod announcement;
 mod apply;

@@ -8,6 +8,17 @@
 //!
 //! It must not start processes, open connections, know the ledger's rules or formats, or hold anything that
 //! the ledger's safety depends on.
+//!
+//! # File map
+//!
+//! - The file and its defaults: `topology.rs`. Its validation: `topology/check.rs`.
+//! - Its larger tables have a file each, such as `limits.rs`, `archive.rs`, `regions.rs` and `kubernetes.rs`.
+//! - Sizing: `sizing.rs`. Secrets: `secrets.rs`. Certificates and their renewal: `certificates.rs`.
+//! - Reload or restart: `reload.rs`. Command lines: `processes.rs`.
+//! - Each service's configuration has a file in `render/`, such as `render/haproxy.rs`.
+//! - The firewall: `render/nftables.rs`. Pods: `render/kubernetes/workload.rs`.
+//! - Alert rules: `render/alerts.rs`, `render/alerts/`. Their suppression: `render/alert_holds.rs`.
+//! - Alert routing: `render/alertmanager.rs`. SLO targets: `render/recording_rules.rs`.
 
 mod address;
 mod archive;

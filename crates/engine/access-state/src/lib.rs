@@ -6,6 +6,12 @@
 //!
 //! It must not verify passwords or keys, evaluate policies, read clocks or perform I/O. Secrets arrive as
 //! keyed hashes or ciphertext.
+//!
+//! # File map
+//!
+//! - Users, service accounts and roles: `actor.rs`. Keys and sessions: `key.rs`.
+//! - Links to identity providers: `link.rs`.
+//! - The commands: `change.rs`. Their validation: `apply.rs`.
 
 #![deny(missing_docs)]
 

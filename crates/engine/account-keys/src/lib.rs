@@ -6,6 +6,11 @@
 //! store nor the data key opens it alone.
 //!
 //! The crate must not know the ledger, or decide which keys to destroy.
+//!
+//! # File map
+//!
+//! - The tree of seeds: `tree.rs`. Each account's key: `key_set.rs`.
+//! - Encrypting text: `cipher.rs`. Storing the seeds: `store.rs`.
 
 #![deny(missing_docs)]
 

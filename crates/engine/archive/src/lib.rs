@@ -6,6 +6,14 @@
 //! A ledger is named after the hash of its first block. A timeline ([`Timeline`]) is a chain without a fork,
 //! named after its own first block; a restored ledger continues in a new timeline.
 //! `docs/reference/archive-format.md` lists all object names.
+//!
+//! # File map
+//!
+//! - Uploads: `archiver.rs`. Merging: `merged.rs`. Timelines: `timeline.rs`. Scrubbing: `scrub.rs`.
+//! - Base backups: `base_backup.rs`. Retention: `retention.rs`. Deletion: `expiry.rs`.
+//! - Recovery bundles and their key: `bundle.rs`, `recovery_key.rs`.
+//! - Requests to the object store: `store.rs`. Their timeouts: `transport.rs`.
+//! - Settings: `config.rs`. Credentials: `config/credentials.rs`.
 
 mod accesses;
 mod archiver;

@@ -6,6 +6,23 @@
 //! A command that [`Controls::refusal`] rejects is never journaled, so these commands have no result codes.
 //!
 //! The crate must not perform I/O, read clocks or draw randomness.
+//!
+//! # File map
+//!
+//! - How restore, shards, approval and erasure treat each kind of change: `contract/table.rs`.
+//! - What needs approval: `protection.rs`. Who may approve, and caps: `refusal.rs`.
+//! - Proposals and their lifetime: `proposals.rs`. Their contents: `content.rs`.
+//! - Payments in review: `reviews.rs`. Cases of exceptions and intrusions: `cases.rs`.
+//! - Sanctions and AML cases: `compliance/cases.rs`. Clearances: `compliance/decisions.rs`.
+//! - Validation of compliance commands: `compliance/refusal.rs`.
+//! - Enforcement on each transfer: `compliance/guard.rs`.
+//! - Limits: `compliance/limits.rs`. Overdraft limits: `compliance/overdrafts.rs`.
+//! - Freezes: `compliance/freeze_orders.rs`, `compliance/customers.rs`.
+//! - Closed periods and the chart of accounts: `compliance/accounting.rs`.
+//! - The bank's day: `compliance/calendar.rs`. Accounting dates: `accounting_dates.rs`.
+//! - Erasures, legal holds, retention and grace periods: `privacy/`.
+//! - The audit trail's settings: `audit.rs`. Suspensions: `suspensions.rs`.
+//! - Gaps in history: `recovery/`. The defaults of a new ledger: `defaults.rs`.
 
 #![deny(missing_docs)]
 

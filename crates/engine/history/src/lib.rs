@@ -6,6 +6,13 @@
 //!
 //! This crate must not make ledger decisions, read clocks, start threads or access the disk except through
 //! `storage`. See `docs/adr/0003-history-index.md` for the design.
+//!
+//! # File map
+//!
+//! - The row store: `extent.rs`. Its record format: `codec.rs`.
+//! - Sorted runs: `run.rs`. Their Bloom filters: `bloom.rs`. The list of files: `manifest.rs`.
+//! - Appending: `writer.rs`. Flushes and merges: `jobs.rs`.
+//! - Query conditions: `filter.rs`. Their execution: `query.rs`. Past balances: `past_balances.rs`.
 
 mod append_only;
 mod appender;

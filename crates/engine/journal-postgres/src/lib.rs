@@ -5,6 +5,13 @@
 //! replication. The design is explained in `docs/development/journal-postgres.md`.
 //!
 //! Except for [`CopyWatch`] and [`holds_height`], every call blocks the calling thread and must not be made from within an async runtime.
+//!
+//! # File map
+//!
+//! - The conditional append: `append.rs`. Finality: `finality.rs`. Terms: `journal.rs`.
+//! - Finding the primary: `discovery.rs`. Resuming after its failover: `journal/resume.rs`.
+//! - Schema and partitions: `schema.rs`. Pruning: `pruning.rs`. Reading: `reader.rs`.
+//! - Options: `options.rs`. Preflight checks: `preflight.rs`. The connection: `connection.rs`.
 
 mod append;
 mod chunks;

@@ -4,6 +4,13 @@
 //! implementation on local segment files. It must not depend on the ledger's rules, read clocks or spawn
 //! threads. The caller decides when and on which thread the next segment is prepared ([`SegmentPreparer`]),
 //! and sealed ones are compacted ([`SegmentCompactor`]).
+//!
+//! # File map
+//!
+//! - Blocks: `block.rs`, `header.rs`. Building one: `draft.rs`. Its encoding: `codec/`.
+//! - Encryption and compression: `encryption.rs`. The hash chain: `plain.rs`.
+//! - Local segments: `local/`. Preallocation: `local/prepare.rs`. Compaction: `local/compactor.rs`.
+//! - Recovery of a torn tail: `local/recover.rs`. Repair of a segment: `local/repair.rs`.
 
 #![deny(missing_docs)]
 

@@ -1,6 +1,20 @@
 //! The ledger node: sequencer, group commit, recovery, snapshots, reads.
 //!
 //! The node orders commands and decides when a response may be sent. It must not depend on wire formats.
+//!
+//! # File map
+//!
+//! - The public handle: `node.rs`. Its messages: `messages.rs`. Option defaults: `options.rs`.
+//! - Ordering: `sequencer.rs`. Group commit: `committer.rs`.
+//! - Admission to the queue: `inbox.rs`. Backpressure: `limits.rs`. Fair queuing: `shares.rs`.
+//! - Scheduled transfers and expiries: `sequencer/due_work.rs`. Proposals: `sequencer/approvals.rs`.
+//! - Idempotency keys: `idempotency.rs`. Encrypting metadata: `metadata.rs`. Clock jumps: `clock.rs`.
+//! - Recovery: `recovery.rs`. Snapshots: `snapshots.rs`. When one is due: `snapshots/policy.rs`.
+//! - Following a writer: `follower.rs`. Verifying a journal: `verify.rs`.
+//! - Reads: `node/queries.rs`. Indexing: `indexer.rs`. The trial balance: `trial_balance.rs`.
+//! - Health checks: `health.rs`. Kinds of problem: `problems/kinds.rs`. Metrics: `metrics.rs`.
+//! - The I/O of shards, such as routing writes and merging reads: `node/sharding/`.
+//! - Holding responses for the partner region: `release_gate.rs`.
 
 mod background;
 mod booking_metrics;

@@ -3,6 +3,10 @@
 //!
 //! Documents are encrypted before they get here, and this crate never reads them. It must not perform I/O,
 //! read clocks or draw randomness.
+//!
+//! # File map
+//!
+//! - Encrypted documents: `documents.rs`. Account numbers: `numbers.rs`. The refund cap: `refunds.rs`.
 
 #![deny(missing_docs)]
 

@@ -7,6 +7,13 @@
 //!
 //! This crate must not perform I/O or read clocks. Every `now` is the time on the caller's monotonic clock, which
 //! must keep running while the machine is suspended.
+//!
+//! # File map
+//!
+//! - The permit's duration, the failover wait and the maximum lag: this file.
+//! - Which region may write: `record.rs`. The permit and pairing: `writer.rs`. Taking over: `standby.rs`.
+//! - A ledger's durability: `setting.rs`. When a response may be sent: `release.rs`.
+//! - Rejoining: `rejoin.rs`. Switchover drills: `drill.rs`.
 
 mod bulk_window;
 mod drill;

@@ -13,6 +13,12 @@
 //! 3. No envelope, receipt, answer or refusal leaves the shard before the entries that it reflects are final.
 //!
 //! This crate must not perform I/O, read clocks or let randomness affect a result.
+//!
+//! # File map
+//!
+//! - The vote timeout and the protocol's limits: this file.
+//! - Placement of ids: `placement.rs`. Routing of chains: `routing.rs`. Messages: `channel.rs`.
+//! - Pins: `pins.rs`. The two-phase commit: `coordinator.rs`, `participant.rs`.
 
 #![deny(missing_docs)]
 

@@ -5,6 +5,11 @@
 //! journal and takes snapshots. A block is always applied under the rules version it was written with, and
 //! the active version never decreases. The crate must not depend on any state machine's rules, perform I/O or
 //! read clocks.
+//!
+//! # File map
+//!
+//! - The commands: `command.rs`. Time, the rules version and replay: this file.
+//! - Snapshots: `snapshot.rs`. Replication of users and controls to shards: `replication.rs`.
 
 #![deny(missing_docs)]
 

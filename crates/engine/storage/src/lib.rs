@@ -2,6 +2,11 @@
 //!
 //! Higher layers reach the disk only through these traits, so that the simulator can tear writes, flip bits
 //! and fill the disk underneath production code. This crate must not depend on the contents of the files.
+//!
+//! # File map
+//!
+//! - The disk interface: `fs.rs`. The format of API keys: `access_key.rs`.
+//! - Data keys: `keys.rs`. Their file: `key_file.rs`. Reloading them: `key_ring.rs`.
 
 mod access_key;
 mod fs;

@@ -7,6 +7,11 @@
 //! specification. The server parses and renders batches by hand, and tests compare those bodies with the schemas.
 //!
 //! This crate performs no I/O, and must not depend on a node or an HTTP library.
+//!
+//! # File map
+//!
+//! - Each resource has a file, and those of compliance are in `compliance/`.
+//! - Field types and their limits: `values/`.
 
 /// Declares an enum whose variants are strings in JSON.
 macro_rules! named_enum {

@@ -5,6 +5,12 @@
 //! repetition of its input, so monitors that have exchanged their events agree.
 //!
 //! This crate does no I/O and reads no clock. Rationale: docs/adr/0038-incidents-are-folded-from-events.md
+//!
+//! # File map
+//!
+//! - Events: `event.rs`. The incidents that follow from them: `records.rs`.
+//! - When one opens, resolves or escalates: `detect.rs`. People's changes: `request.rs`.
+//! - The review: `review.rs`. MTBF and MTTR: `measures.rs`. The status page: `status_page.rs`.
 
 mod detect;
 mod event;

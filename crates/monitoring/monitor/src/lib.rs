@@ -1,5 +1,12 @@
 //! The monitoring services that run beside the ledger: the synthetic probe, anomaly detection, SLO reports,
 //! the PgBouncer exporter, log reading and shipping, incidents, and autoscaling.
+//!
+//! # File map
+//!
+//! - The probe: `probing.rs`, `probe_service.rs`. Anomalies: `anomaly.rs`. SLO reports: `slo.rs`.
+//! - Profiles: `profile.rs`. Update checks: `updates.rs`.
+//! - Reading logs, and alert pages: `log_reader/`. Shipping logs: `log_delivery.rs`.
+//! - The I/O of `incidents`: `incident_service/`. The I/O of `autoscale`: `scaling/`.
 
 pub mod anomaly;
 mod baselines;

@@ -3,6 +3,14 @@
 //!
 //! Each area declares its operations in a function `endpoints`, above their handlers. Like `api`, this crate reaches the
 //! node only through the gateway, and makes no authorization decision.
+//!
+//! # File map
+//!
+//! - The table of all operations: `table.rs`. The specification: `openapi.rs`.
+//! - Users, keys and policies: `access/`. Login and single sign-on: `login/`.
+//! - Screening, freezes, limits, reconciliation and closes: `compliance/`. Erasure: `privacy/`.
+//! - Financial reports and the chart of accounts: `reports/`. Uploads: `payment_files/`.
+//! - Each smaller area has one file, such as `approvals.rs`, `statements.rs` and `webhooks.rs`.
 
 mod access;
 mod approvals;

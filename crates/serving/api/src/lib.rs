@@ -6,6 +6,19 @@
 //!
 //! The modules form layers, and each uses only those before it: `error` and `operations`, then
 //! `service`, `views`, `middleware` and `events`, `rest` and `grpc`, and finally `server`.
+//!
+//! # File map
+//!
+//! - Listeners: `server.rs`. The steps around each request: `server/request.rs`.
+//! - gRPC: `grpc/`. REST, with a file for each resource: `rest/`. Parsing JSON: `rest/body.rs`.
+//! - The JSON of accounts and transfers: `views.rs`. Events: `events/`.
+//! - The errors that clients see: `error.rs`. Their causes: `error/conversions.rs`.
+//! - Forwarding: `service/cluster.rs`. Waiting for a writer: `service/writer_wait.rs`.
+//! - Timeouts and staleness: `service/bounds.rs`. Page sizes: `service/page.rs`.
+//! - The size limit of small bodies: `operations.rs`. Overload: `service/write_admission.rs`.
+//! - Readiness: `service/readiness.rs`. Request metrics: `service/metrics.rs`.
+//! - Session cookies and CSRF: `middleware/browser.rs`. Conflicting roles: `service/role_conflicts.rs`.
+//! - Facts for the controls report: `service/control_checks.rs`.
 
 pub mod error;
 pub mod events;

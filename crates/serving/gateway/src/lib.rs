@@ -9,6 +9,20 @@
 //! make up the [`Enforcer`], on which they all rest.
 //!
 //! This crate knows neither REST nor gRPC.
+//!
+//! # File map
+//!
+//! - Authentication: `authenticator.rs`. Authorization: `authorizer.rs`. Audit records: `auditing.rs`.
+//! - Brute-force and enumeration thresholds: `abuse/rules.rs`.
+//! - Sessions, second factors, passkeys and single sign-on: `login/`.
+//! - Invitations and keys: `users.rs`. Privilege escalation: `users/privileges.rs`.
+//! - The stages of a write: `writes/write_path.rs`. Idempotency keys: `writes/idempotency.rs`.
+//! - Captures and adjustments: `writes/hold_plan.rs`. Refunds: `writes/refunds.rs`.
+//! - Transactions: `writes/transactions.rs`. Previews: `writes/preview.rs`.
+//! - Screening a request: `name_screening.rs`. Card numbers in text: `customer_text.rs`.
+//! - The read filter: `reads/read_filter.rs`. Searches: `reads/search.rs`, `reads/payment_search.rs`.
+//! - Events: `reads/events.rs`. The change feed: `reads/feed.rs`. Totals: `reads/financial_reports.rs`.
+//! - Approvals, compliance, privacy and the replay of lost history: `controls/`.
 
 mod abuse;
 mod accounts;

@@ -6,6 +6,13 @@
 //!
 //! Every version of a stored format remains readable. Each value starts with its version or, like a password
 //! hash, names its algorithm.
+//!
+//! # File map
+//!
+//! - Bearer tokens, their claims and signing keys, and single sign-on: `issuer/`.
+//! - Password hashing: `local/password.rs`. Password strength: `local/weakness.rs`.
+//! - Delays after failed logins: `local/attempts.rs`.
+//! - Second factors: `local/totp.rs`, `local/recovery.rs`, `local/passkey/`.
 
 #![deny(missing_docs)]
 

@@ -1,4 +1,8 @@
 //! Lays a financial report out as rows, for the console, the command line and spreadsheets. This crate computes no figure.
+//!
+//! # File map
+//!
+//! - Financial reports: this file. Previewed files: `files.rs`. Labels: `labels.ftl`.
 
 pub mod files;
 

@@ -1,5 +1,13 @@
 //! Configures, starts and stops a node. [`Server`] is the only startup path, for a standalone node and a
 //! cluster member alike.
+//!
+//! # File map
+//!
+//! - Configuration and its defaults: `config/`. Startup and shutdown: `startup.rs`.
+//! - Joining a cluster: `cluster.rs`. Live settings: `runtime_settings.rs`.
+//! - Reloading data keys: `data_keys.rs`. Noticing lost blocks: `lost_blocks/`.
+//! - A region's automatic rejoin: `region_tasks/`. The Parquet export: `parquet.rs`.
+//! - The other processes: `projection_service.rs`, `maintenance.rs`, `point_in_time.rs`.
 
 #[macro_use]
 extern crate logs;

@@ -12,6 +12,15 @@
 //! ```
 //!
 //! A `GET` page must change nothing, and no page may contain an inline style or script.
+//!
+//! # File map
+//!
+//! - Accounts and transfers: `money/`. Uploads: `payment_files/`. Financial reports: `reports/`.
+//! - Screening, limits, reconciliation, periods and privacy: `compliance/`.
+//! - Approvals and audit: `controls/`. Users, keys and policies: `security/`.
+//! - Cluster, alerts, incidents and backups: `operations/`. First steps: `setup/`.
+//! - The menu: `menu.rs`. The frame and the content security policy: `layout.rs`.
+//! - Languages: `i18n.rs`. Formats: `amount.rs`, `dates.rs`. Explanations of errors: `problem.rs`.
 
 #[macro_use]
 mod i18n;

@@ -60,21 +60,10 @@ fn copy_pages(root: &Path, destination: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The table of contents with paths from the repository's root, and the decision records under its last entry.
+/// The table of contents with paths from the repository's root.
 fn table_of_contents(root: &Path) -> Result<String> {
     let contents = fs::read_to_string(root.join(CONTENTS))?;
-    let mut contents = contents.replace("](", "](docs/").replace("docs/../", "");
-    let mut decisions = BTreeSet::new();
-    for entry in fs::read_dir(root.join("docs/adr"))? {
-        decisions.insert(format!("docs/adr/{}", entry?.file_name().display()));
-    }
-    decisions.remove("docs/adr/README.md");
-    for path in decisions {
-        let text = fs::read_to_string(root.join(&path))?;
-        let title = text.lines().next().unwrap_or_default().trim_start_matches("# ");
-        contents.push_str(&format!("  - [{title}]({path})\n"));
-    }
-    Ok(contents)
+    Ok(contents.replace("](", "](docs/").replace("docs/../", ""))
 }
 
 /// The target of a page's relative link, from the repository's root.

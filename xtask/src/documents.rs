@@ -165,7 +165,7 @@ mod tests {
             "docs/",
             "Cargo.toml",
             ".ci/run",
-            "docs/adr/0001-x.md",
+            "docs/design/storage.md",
         ] {
             assert!(looks_like_a_path(path), "{path}");
         }

@@ -4,7 +4,7 @@
 //!
 //! Kubernetes' own rolling update considers each pod in isolation, may replace the writer at any point, and
 //! never rolls back, so it is paused during the change. An interrupted change can be resumed, but then no
-//! longer rolled back. See docs/adr/0023-roll-out-pods-from-the-cli.md.
+//! longer rolled back. See docs/design/deployment.md.
 
 mod kubectl;
 pub(crate) mod objects;

@@ -1,4 +1,4 @@
-//! A PostgreSQL that the operator runs, instead of hosts with Patroni. See docs/adr/0082-external-postgresql.md.
+//! A PostgreSQL that the operator runs, instead of hosts with Patroni. See docs/design/failover.md.
 
 use crate::{Durability, Host, Role, Topology, TopologyError};
 use serde::{Deserialize, Serialize};

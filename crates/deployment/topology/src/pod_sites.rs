@@ -1,5 +1,5 @@
 //! Regions in pods. Every site's Helm release has the whole topology, and runs its own part.
-//! See docs/adr/0085-one-helm-release-per-site.md.
+//! See docs/design/deployment.md.
 
 use crate::{Region, RegionKind, Topology, TopologyError};
 use std::borrow::Cow;

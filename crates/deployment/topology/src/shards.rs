@@ -1,7 +1,7 @@
 //! Shards: their validation, and the view of one shard as a cluster of its own.
 //!
 //! A shard's view has only its own hosts. In the shared layout, [`Topology::database_site`] has its etcd and PostgreSQL.
-//! See docs/adr/0079-shards-can-share-one-postgresql-cluster.md.
+//! See docs/design/shards.md.
 
 use crate::render::{LEDGER, NODE_FILE};
 use crate::{Host, RenderedFile, Role, Topology, TopologyError, View};

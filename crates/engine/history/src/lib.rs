@@ -5,7 +5,7 @@
 //! that ends at a block boundary.
 //!
 //! This crate must not make ledger decisions, read clocks, start threads or access the disk except through
-//! `storage`. See `docs/adr/0003-history-index.md` for the design.
+//! `storage`. See `docs/design/storage.md` for the design.
 //!
 //! # File map
 //!

@@ -4,7 +4,7 @@
 //! Monitors keep the union of their events. [`Records::from_events`] does not depend on the order or the
 //! repetition of its input, so monitors that have exchanged their events agree.
 //!
-//! This crate does no I/O and reads no clock. Rationale: docs/adr/0038-incidents-are-folded-from-events.md
+//! This crate does no I/O and reads no clock. Rationale: docs/design/deployment.md
 //!
 //! # File map
 //!

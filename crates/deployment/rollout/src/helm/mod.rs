@@ -1,7 +1,7 @@
 //! The jobs of the Helm chart: one checks a release before Helm applies it, and one rolls it out afterwards.
 //!
 //! Helm owns the StatefulSets, whose pods Kubernetes never replaces by itself. The setup job owns the secrets, the
-//! pods' files and their addresses. See docs/adr/0041-a-helm-chart-with-a-setup-job.md.
+//! pods' files and their addresses. See docs/design/deployment.md.
 
 mod adoption;
 mod api;

@@ -1,7 +1,7 @@
 //! The operations that a release's values ask for, and how far a cluster has come with them. Performs no I/O.
 //!
 //! A value that is applied again, or reverted, never repeats or undoes an operation.
-//! See docs/adr/0080-helm-operations-are-values.md.
+//! See docs/design/deployment.md.
 
 use super::keys::Entries;
 use crate::ClusterError;

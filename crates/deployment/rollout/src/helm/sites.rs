@@ -1,4 +1,4 @@
-//! What the releases of a cluster's sites share. See docs/adr/0085-one-helm-release-per-site.md.
+//! What the releases of a cluster's sites share. See docs/design/deployment.md.
 
 use super::keys::Entries;
 use super::record::Record;

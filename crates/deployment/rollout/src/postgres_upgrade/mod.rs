@@ -5,7 +5,7 @@
 //!
 //! Invariant: no data directory moves until the live servers durably reject writers and both sides have the same heads.
 //! A node that starts at any moment, for example after a reboot, therefore cannot write a block that would be lost.
-//! See docs/adr/0042-upgrade-postgresql-through-staging-servers.md.
+//! See docs/design/deployment.md.
 
 mod hold;
 mod servers;

@@ -1,4 +1,5 @@
-//! Decides when a node stops getting proxied connections, and when it loses its open ones (ADR 72).
+//! Decides when a node stops getting proxied connections, and when it loses its open ones.
+//! See docs/design/failover.md.
 //!
 //! One health check cannot tell a busy node from a frozen one. HAProxy therefore combines three checks in a private
 //! frontend, and checks that frontend in turn. The pools that proxy whole connections track the result:

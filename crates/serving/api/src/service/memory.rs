@@ -1,4 +1,4 @@
-//! Runs requests within the memory budget. See `docs/adr/0091-requests-are-measured-against-one-memory-budget.md`.
+//! Runs requests within the memory budget. See `docs/design/sequencer.md`.
 
 use crate::error::ApiError;
 use budget::{Allowance, Budget, Class, Phase, RETRY_INTERVAL, Refusal};

@@ -2,7 +2,7 @@
 //! makes some clients reconnect so that the load balancer can assign them to another node. Rebalancing must
 //! never fail a request.
 //!
-//! Rationale: docs/adr/0022-rebalance-read-connections.md
+//! Rationale: docs/design/failover.md
 
 use crate::service::metrics::LATENCY_BOUNDS_US;
 use ::metrics::{DurationHistogram, Exposition};

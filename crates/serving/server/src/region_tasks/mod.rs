@@ -1,4 +1,5 @@
-//! The background tasks of a cluster with regions. Most of them rejoin a deposed region; see ADR 83.
+//! The background tasks of a cluster with regions. Most of them rejoin a deposed region.
+//! See docs/design/regions.md.
 //!
 //! 1. [`salvage`]: the home's writers store the lost blocks in the archive, and carry their restrictions over.
 //! 2. [`deposed`]: the deposed region's nodes pause Patroni, and set their own data aside.

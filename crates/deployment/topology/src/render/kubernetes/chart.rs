@@ -1,5 +1,5 @@
 //! Renders what the Helm chart cannot: the objects that depend on secrets, or on the addresses that Kubernetes
-//! assigns. Reads no file but `/etc/os-release`. See docs/adr/0041-a-helm-chart-with-a-setup-job.md.
+//! assigns. Reads no file but `/etc/os-release`. See docs/design/deployment.md.
 
 use super::{
     PodFiles, files, pod_service, scaling, seen_by_role, shrinks_below_quorum, with_pod_directories, workload,

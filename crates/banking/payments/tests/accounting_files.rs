@@ -6,7 +6,7 @@ const HEADER: &str = "entry,date,account,debit,credit\n";
 
 fn postings(bytes: &[u8]) -> Vec<String> {
     let mut postings = Vec::new();
-    for entry in read_journal(&decode(bytes, 1 << 20).unwrap()).unwrap() {
+    for entry in read_journal(&decode(bytes, 1 << 20, None).unwrap()).unwrap() {
         for it in &entry.postings {
             postings.push(format!(
                 "{} {} {} {:?} {}",

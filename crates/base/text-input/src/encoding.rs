@@ -1,42 +1,44 @@
-//! Detects a file's encoding from its bytes.
+//! Chooses a file's encoding. A byte order mark decides, then an XML declaration, then the user, and otherwise it is UTF-8.
 
 use crate::TextError;
 use encoding_rs::{EncoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use std::str::FromStr;
 
-/// Recognizes UTF-8 and UTF-16, with or without a byte order mark.
-pub(crate) fn unicode(bytes: &[u8]) -> Option<&'static Encoding> {
-    let mut head = &bytes[..bytes.len().min(512)];
-    while let [unpadded @ .., 0, 0] = head {
-        head = unpadded;
-    }
-    let marked = Encoding::for_bom(bytes).map(|(encoding, _)| encoding);
-    marked
-        .or_else(|| utf16_without_bom(head))
-        .or_else(|| match bytes {
-            [1..=255, 0, ..] => Some(UTF_16LE),
-            [0, 1..=255, ..] => Some(UTF_16BE),
-            _ => str::from_utf8(bytes).is_ok().then_some(UTF_8),
-        })
+/// An encoding that the user has named, by any of its labels in the WHATWG Encoding Standard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NamedEncoding(&'static Encoding);
+
+impl NamedEncoding {
+    pub const WINDOWS_1252: Self = Self(WINDOWS_1252);
 }
 
-/// The encoding that an XML file declares. Otherwise Windows-1252, unless the bytes look like damaged UTF-8 or like
-/// the code page of another script.
-pub(crate) fn legacy(bytes: &[u8]) -> Result<&'static Encoding, TextError> {
-    let label = declared_encoding(bytes).filter(|_| bytes.starts_with(b"<?xml"));
-    if let Some(declared) = label.and_then(|label| Encoding::for_label(label.as_bytes())) {
-        return Ok(declared);
+impl FromStr for NamedEncoding {
+    type Err = &'static str;
+
+    fn from_str(label: &str) -> Result<Self, Self::Err> {
+        Encoding::for_label_no_replacement(label.as_bytes())
+            .map(Self)
+            .ok_or(
+                "is not a known encoding; use a name such as utf-8, utf-16le, windows-1250 or windows-1251",
+            )
     }
-    let (mut valid, mut invalid) = (0, 0);
-    for chunk in bytes.utf8_chunks() {
-        budget::checkpoint()?;
-        valid += chunk.valid().chars().filter(|c| !c.is_ascii()).count();
-        invalid += chunk.invalid().len();
+}
+
+pub(crate) fn choose(bytes: &[u8], named: Option<NamedEncoding>) -> Result<&'static Encoding, TextError> {
+    if let Some((marked, _)) = Encoding::for_bom(bytes) {
+        return Ok(marked);
     }
-    if valid >= invalid {
-        return Ok(UTF_8);
+    let declared =
+        declared_encoding(bytes).and_then(|label| Encoding::for_label_no_replacement(label.as_bytes()));
+    // A declaration that was readable as single bytes cannot be in UTF-16.
+    let declared = declared.map(Encoding::output_encoding);
+    let encoding = declared.or(named.map(|it| it.0)).unwrap_or(UTF_8);
+    if encoding.is_single_byte() && !bytes.is_ascii() && str::from_utf8(bytes).is_ok() {
+        return Err(TextError::IsUtf8 {
+            encoding: encoding.name(),
+        });
     }
-    let is_latin = bytes.split(u8::is_ascii).all(|run| run.len() < 4);
-    is_latin.then_some(WINDOWS_1252).ok_or(TextError::UnknownEncoding)
+    Ok(encoding)
 }
 
 /// Recognizes UTF-16 from the start of a file: delimiters and digits have a zero byte, always on the same side.

@@ -1,5 +1,5 @@
-//! Reads text and CSV files as people and spreadsheets save them: compressed with gzip or not, in UTF-8, UTF-16 or
-//! Windows-1252, and with any line ending.
+//! Reads text and CSV files as people and spreadsheets save them: compressed with gzip or not, and with any line
+//! ending. A code page is never guessed, because a wrong guess silently changes names.
 //!
 //! Pure crates use this one, so it must not do I/O, read clocks or draw randomness.
 
@@ -9,6 +9,7 @@ mod records;
 mod tests;
 
 pub use csv::StringRecord;
+pub use encoding::NamedEncoding;
 pub use records::{DELIMITERS, ROW_BYTES_MAX, ROW_CELLS_MAX, Records};
 
 use encoding_rs::{DecoderResult, Encoding, UTF_8, WINDOWS_1252};
@@ -47,10 +48,16 @@ pub enum TextError {
     DamagedGzip(String),
     #[error("the file is {0}")]
     OtherFormat(&'static str),
-    #[error("the file is not in UTF-8, UTF-16 or Windows-1252; save it as UTF-8")]
-    UnknownEncoding,
     #[error(
-        "line {line} is not valid {encoding}, so the file is damaged or mixes encodings; save it as UTF-8"
+        "the file has zero bytes, so it is damaged or in UTF-16 without a byte order mark; save it as UTF-8"
+    )]
+    ZeroBytes,
+    #[error(
+        "the file is in UTF-8, and reading it as {encoding} would garble its letters; set `encoding` to utf-8, or correct its declaration"
+    )]
+    IsUtf8 { encoding: &'static str },
+    #[error(
+        "line {line} is not valid {encoding}; save the file as UTF-8, or set `encoding` to the one that it has, such as windows-1250"
     )]
     Malformed { encoding: &'static str, line: usize },
     #[error("line {line}: the row is longer than {} MiB; check for a missing closing quote", ROW_BYTES_MAX >> 20)]
@@ -65,10 +72,17 @@ pub enum TextError {
 ///
 /// # Errors
 /// Fails if [`decompress`] does, if the file has another format or encoding, or at the first invalid byte.
-pub fn decode(bytes: Cow<'_, [u8]>, max_bytes: usize) -> Result<String, TextError> {
+pub fn decode(
+    bytes: Cow<'_, [u8]>,
+    max_bytes: usize,
+    named: Option<NamedEncoding>,
+) -> Result<String, TextError> {
     let bytes = decompress(bytes, max_bytes)?;
     refuse_other_formats(&bytes)?;
-    let encoding = encoding::unicode(&bytes).map_or_else(|| encoding::legacy(&bytes), Ok)?;
+    let encoding = encoding::choose(&bytes, named)?;
+    if encoding.is_ascii_compatible() && bytes.iter().take(2).any(|byte| *byte == 0) {
+        return Err(TextError::ZeroBytes);
+    }
     // Measuring first avoids allocating for the worst case, which is three times the file's size.
     let mut length = 0;
     visit_decoded(&bytes, encoding, &mut |chunk| length += chunk.len())?;
@@ -93,10 +107,15 @@ pub fn decode_lossy(bytes: Cow<'_, [u8]>, max_bytes: usize) -> Result<String, Te
     let bytes = decompress(bytes, max_bytes)?;
     refuse_other_formats(&bytes)?;
     budget::reserve(3 * bytes.len())?;
-    let (text, _, _) = encoding::unicode(&bytes).unwrap_or(WINDOWS_1252).decode(&bytes);
+    let encoding = if str::from_utf8(&bytes).is_ok() {
+        UTF_8
+    } else {
+        WINDOWS_1252
+    };
+    let (text, _, _) = encoding.decode(&bytes);
     let text = text.trim_end_matches(['\0', '\u{1a}']);
     if text.contains('\0') {
-        return Err(TextError::UnknownEncoding);
+        return Err(TextError::ZeroBytes);
     }
     budget::reserve(2 * text.len())?;
     Ok(normalize(text.replace("\r\r\n", "\n")).replace('\u{feff}', ""))

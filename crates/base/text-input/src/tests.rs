@@ -11,7 +11,11 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 fn strict(bytes: &[u8]) -> Result<String, TextError> {
-    decode(bytes.into(), MAX_BYTES)
+    decode(bytes.into(), MAX_BYTES, None)
+}
+
+fn named(bytes: &[u8], label: &str) -> Result<String, TextError> {
+    decode(bytes.into(), MAX_BYTES, Some(label.parse().unwrap()))
 }
 
 #[test]
@@ -19,12 +23,13 @@ fn encoding_line_endings_and_compression_do_not_change_the_text() {
     let expected = "€;name\n1;Zoë\n";
     for ending in ["\n", "\r\n", "\r"] {
         let text = expected.replace('\n', ending);
-        let mut files = vec![WINDOWS_1252.encode(&text).0.into_owned()];
-        for text in [format!("\u{feff}{text}"), text] {
-            files.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
-            files.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
-            files.push(text.into());
-        }
+        let marked = format!("\u{feff}{text}");
+        let files: [Vec<u8>; 4] = [
+            marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            marked.into(),
+            text.into(),
+        ];
         for file in files {
             let two_members = [gzip(&file[..3]), gzip(&file[3..])].concat();
             for bytes in [two_members, gzip(&file), file] {
@@ -60,9 +65,40 @@ fn damaged_files_and_other_formats_are_refused() {
 }
 
 #[test]
+fn a_code_page_is_read_only_if_it_is_named() {
+    for (label, name) in [
+        ("windows-1250", "Łukasz Wałęsa"),
+        ("cp1252", "Zoë Müller"),
+        ("windows-1254", "Şükrü Ağaoğlu"),
+        ("windows-1257", "Jānis Bērziņš"),
+        ("macintosh", "José Peña"),
+    ] {
+        let text = format!("name\n{name}\n");
+        let encoding = Encoding::for_label(label.as_bytes()).unwrap();
+        let bytes = encoding.encode(&text).0;
+        assert_eq!(named(&bytes, label).as_ref(), Ok(&text));
+        assert!(matches!(
+            strict(&bytes),
+            Err(TextError::Malformed { line: 2, .. })
+        ));
+        assert!(matches!(
+            named(text.as_bytes(), label),
+            Err(TextError::IsUtf8 { .. })
+        ));
+        assert_eq!(named(format!("\u{feff}{text}").as_bytes(), label), Ok(text));
+    }
+    assert_eq!(strict(b"a\0b\0"), Err(TextError::ZeroBytes));
+    assert_eq!(named(b"a\0b\0", "utf-16le").unwrap(), "ab");
+    assert!("cp850".parse::<NamedEncoding>().is_err());
+}
+
+#[test]
 fn another_code_page_needs_a_declaration_unless_only_ascii_matters() {
     let bytes = WINDOWS_1251.encode("Время\r\r\n1\u{1a}").0;
-    assert_eq!(strict(&bytes), Err(TextError::UnknownEncoding));
+    assert!(matches!(
+        strict(&bytes),
+        Err(TextError::Malformed { line: 1, .. })
+    ));
     assert_eq!(decode_lossy(bytes, MAX_BYTES).unwrap(), "Âðåìÿ\n1");
     let xml = "<?xml version='1.0' encoding='windows-1251'?><a>Время</a>";
     assert_eq!(strict(&WINDOWS_1251.encode(xml).0).unwrap(), xml);

@@ -9,7 +9,7 @@ use crate::{AmlError, Backtest, Decimal, Payment, Report, Rules, StructuringRule
 use foldhash::{HashMap, HashSet};
 use header::Header;
 use std::io::Read;
-use text_input::{Records, StringRecord};
+use text_input::{NamedEncoding, Records, StringRecord};
 use values::TimeKind;
 
 /// The limit applies both before and after decompression.
@@ -32,6 +32,8 @@ pub struct CsvOptions {
     pub ledger: u32,
     /// Account names to exempt, in addition to the ids in the rules. The default is none.
     pub exempt_names: Vec<String>,
+    /// The encoding of a file without a byte order mark. The default is UTF-8.
+    pub encoding: Option<NamedEncoding>,
 }
 
 impl Default for CsvOptions {
@@ -43,6 +45,7 @@ impl Default for CsvOptions {
             scale: 2,
             ledger: 1,
             exempt_names: Vec::new(),
+            encoding: None,
         }
     }
 }
@@ -65,7 +68,7 @@ fn backtest(reader: &mut dyn Read, rules: &Rules, options: &CsvOptions) -> Resul
     if options.scale > MAX_SCALE {
         return Err(AmlError::setting("scale", format!("must be at most {MAX_SCALE}")));
     }
-    let mut table = Table::parse(&read_text(reader)?, options)?;
+    let mut table = Table::parse(&read_text(reader, options.encoding)?, options)?;
     table.payments.sort_by_key(|payment| payment.timestamp_ns);
 
     let mut backtest = Backtest::new(&table.adapt(rules, options));
@@ -91,11 +94,11 @@ fn backtest(reader: &mut dyn Read, rules: &Rules, options: &CsvOptions) -> Resul
     Ok(report)
 }
 
-fn read_text(reader: &mut dyn Read) -> Result<String, AmlError> {
+fn read_text(reader: &mut dyn Read, encoding: Option<NamedEncoding>) -> Result<String, AmlError> {
     let mut bytes = Vec::new();
     let mut limited = reader.take(MAX_FILE_BYTES as u64 + 1);
     limited.read_to_end(&mut bytes).map_err(AmlError::Read)?;
-    Ok(text_input::decode(bytes.into(), MAX_FILE_BYTES)?)
+    Ok(text_input::decode(bytes.into(), MAX_FILE_BYTES, encoding)?)
 }
 
 /// A file's payments. A payment's id is its line, and its accounts are indexes into `account_names`.

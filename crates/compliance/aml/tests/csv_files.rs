@@ -31,7 +31,7 @@ fn encodings_delimiters_and_column_names_do_not_change_the_report() {
     let variants = [
         gzip(SAMPLE),
         utf16(&with_mark, u16::to_le_bytes),
-        utf16(SAMPLE, u16::to_be_bytes),
+        utf16(&with_mark, u16::to_be_bytes),
         with_mark.into(),
         SAMPLE.replace('\n', "\r\n").into(),
         SAMPLE.replace('\n', "\r").into(),
@@ -139,7 +139,17 @@ fn a_bad_row_is_named_by_line_and_column() {
 fn windows_1252_gives_the_same_report_as_utf8() {
     let text = SAMPLE.replace("Әлия", "José");
     let bytes: Vec<u8> = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
-    assert_eq!(read(&bytes).unwrap(), read(&text).unwrap());
+    assert_eq!(read(&bytes).unwrap_err().code(), "AML-0003");
+    let options = CsvOptions {
+        encoding: "windows-1252".parse().ok(),
+        ..CsvOptions::default()
+    };
+    let report = backtest_csv(&bytes[..], &Rules::default(), &options).unwrap();
+    assert_eq!(
+        report,
+        backtest_csv(text.as_bytes(), &Rules::default(), &CsvOptions::default()).unwrap()
+    );
+    assert!(report.flagged_accounts.contains(&"José".to_owned()));
 }
 
 #[test]
@@ -201,7 +211,7 @@ fn damaged_files_give_a_report_or_an_error_but_never_a_panic() {
         SAMPLE.into(),
         numeric.into(),
         gzip(SAMPLE),
-        utf16(SAMPLE, u16::to_le_bytes),
+        utf16(&format!("\u{feff}{SAMPLE}"), u16::to_le_bytes),
     ];
     let pieces = [
         ",",

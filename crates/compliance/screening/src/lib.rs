@@ -46,6 +46,7 @@ pub use birth::BirthDate;
 pub use canonical::normalize;
 pub use countries::{Places, canonical_place};
 pub use error::{ListError, OfflineError};
+pub use input::read_text;
 pub use list::{Details, Entry, EntryKind, List, ListedName};
 pub use lookup::{Lookup, TextKind};
 pub use matcher::{Comparison, DEFAULT_THRESHOLD, Hit, Index, compare};

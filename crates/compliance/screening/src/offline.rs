@@ -131,7 +131,7 @@ pub fn compare_pairs(
 /// Fails if the file is rejected or lacks one of the columns.
 pub fn read_columns<const N: usize>(file: &[u8], columns: [&str; N]) -> Result<Vec<[String; N]>, ListError> {
     let keys = columns.map(crate::normalize);
-    let text = read_text(file)?;
+    let text = read_text(file, None)?;
     let rows = named_columns(&text, keys.each_ref().map(String::as_str));
     rows.unwrap_or_else(|| {
         Err(ListError::UnknownFormat(format!(
@@ -159,7 +159,7 @@ fn named_columns<const N: usize>(text: &str, keys: [&str; N]) -> Option<Result<V
 }
 
 fn read_names(file: &[u8]) -> Result<Vec<String>, ListError> {
-    let text = read_text(file)?;
+    let text = read_text(file, None)?;
     if let Some(rows) = NAME_COLUMNS.iter().find_map(|key| named_columns(&text, [key])) {
         return Ok(rows?.into_iter().map(|[name]| name).collect());
     }
@@ -199,7 +199,7 @@ fn unquoted(line: &str) -> String {
 }
 
 fn read_pairs(file: &[u8]) -> Result<Vec<[String; 2]>, ListError> {
-    let text = read_text(file)?;
+    let text = read_text(file, None)?;
     if let Some(pairs) = named_columns(&text, ["name1", "name2"]) {
         return pairs;
     }

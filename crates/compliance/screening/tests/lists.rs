@@ -5,7 +5,7 @@ use screening::{DEFAULT_THRESHOLD, Index, List, Lookup, Source, TextKind, read_l
 use std::sync::Arc;
 
 fn read(text: &str) -> (List, Vec<String>) {
-    read_list_with_warnings(&[text.as_bytes()]).unwrap()
+    read_list_with_warnings(&[text.as_bytes()], None).unwrap()
 }
 
 fn assert_hits(list: &str, kind: TextKind, cases: &[(&str, usize)]) {

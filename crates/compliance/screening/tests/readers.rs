@@ -112,7 +112,10 @@ fn resaved_files_give_the_same_list() {
                 .encode_utf16()
                 .flat_map(u16::to_le_bytes)
                 .collect(),
-            text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            format!("\u{feff}{text}")
+                .encode_utf16()
+                .flat_map(u16::to_be_bytes)
+                .collect(),
             encoding_rs::WINDOWS_1252
                 .decode(text.as_bytes())
                 .0
@@ -152,7 +155,7 @@ fn a_truncated_file_is_never_a_shorter_list() {
 
 #[test]
 fn a_rejection_has_the_code_of_its_cause() {
-    let cases: [(Vec<u8>, &str); 15] = [
+    let cases: [(Vec<u8>, &str); 17] = [
         (" \n".into(), "SCR-0001"),
         ("name\n".into(), "SCR-0001"),
         ("<export/>".into(), "SCR-0001"),
@@ -167,6 +170,11 @@ fn a_rejection_has_the_code_of_its_cause() {
             encoding_rs::WINDOWS_1251.encode("name\nОрло Вантрек\n").0.into(),
             "SCR-0003",
         ),
+        (
+            encoding_rs::WINDOWS_1250.encode("name\nŁukasz Wałęsa\n").0.into(),
+            "SCR-0003",
+        ),
+        ([OFSI.as_bytes(), "é".as_bytes(), b"\xe9"].concat(), "SCR-0003"),
         (OFAC_XML.replace(">1<", ">2<").into(), "SCR-0004"),
         (OFAC_XML.replace("Orlo", "&orlo;").into(), "SCR-0004"),
         (OFAC_XML.repeat(2).into(), "SCR-0004"),

@@ -41,12 +41,15 @@ fn gzip_is_read() {
 }
 
 #[test]
-fn utf16_is_read_with_and_without_a_byte_order_mark() {
-    for text in [PLAIN.to_owned(), format!("\u{FEFF}{PLAIN}")] {
-        for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-            let bytes: Vec<u8> = text.encode_utf16().flat_map(to_bytes).collect();
-            assert_eq!(read_csv(&bytes, &CsvOptions::default()), read(PLAIN));
-        }
+fn utf16_is_read_only_with_a_byte_order_mark() {
+    for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+        let bytes: Vec<u8> = format!("\u{FEFF}{PLAIN}")
+            .encode_utf16()
+            .flat_map(to_bytes)
+            .collect();
+        assert_eq!(read_csv(&bytes, &CsvOptions::default()), read(PLAIN));
+        let error = read_csv(&bytes[2..], &CsvOptions::default()).unwrap_err();
+        assert!(error.to_string().contains("byte order mark"), "{error}");
     }
 }
 

@@ -10,6 +10,7 @@
 //! - The order of restarts: `plan.rs`. Upgrade and rollback: `upgrade.rs`.
 //! - Health checks: `health_check.rs`. When a change counts as degraded: `request_stats.rs`.
 //! - Cluster status: `remote_status.rs`. Switchover: `handover.rs`. Rejoining a host: `rejoin.rs`.
+//! - Restoring an etcd snapshot: `etcd_restore.rs`.
 //! - Major upgrades of the database: `postgres_upgrade/`. Third-party versions: `versions.rs`.
 //! - Replacing pods: `pods/replacement.rs`. The Helm chart's jobs: `helm/setup.rs`.
 //! - Refused Helm releases: `helm/record.rs`. Rotating their secrets: `helm/setup/rotation.rs`.

@@ -11,6 +11,7 @@
 //!
 //! - The row store: `extent.rs`. Its record format: `codec.rs`.
 //! - Sorted runs: `run.rs`. Their Bloom filters: `bloom.rs`. The list of files: `manifest.rs`.
+//! - Current balances from memory alone: `recent_balance.rs`.
 //! - Appending: `writer.rs`. Flushes and merges: `jobs.rs`.
 //! - Query conditions: `filter.rs`. Their execution: `query.rs`. Past balances: `past_balances.rs`.
 

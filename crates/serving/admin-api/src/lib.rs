@@ -18,6 +18,7 @@ mod audit;
 mod cases;
 mod compliance;
 mod diagnostics;
+mod encoding;
 mod failover_metrics;
 mod fuzzing;
 mod gateway_port;

@@ -44,9 +44,12 @@ impl Upload {
         Ok(form)
     }
 
-    /// The field that carries the file from a preview to its confirmation.
+    /// The fields that carry the file from a preview to its confirmation.
     pub(crate) fn carried(&self) -> Markup {
-        crate::ui::hidden("content", &BASE64.encode(&self.file))
+        html! {
+            (crate::ui::hidden("content", &BASE64.encode(&self.file)))
+            (crate::ui::hidden("encoding", self.fields.get("encoding")))
+        }
     }
 
     async fn parse(request: Request) -> multer::Result<Self> {
@@ -83,6 +86,26 @@ impl Upload {
             .header(header::CONTENT_LENGTH, self.file.len());
         json_body(v.raw(request, self.file.clone()).await?).await
     }
+}
+
+/// The choice of a text file's encoding. Each Windows code page is shown with letters that identify it in any language.
+pub(crate) fn encoding_field(v: &Visitor) -> Markup {
+    let code_pages = [
+        (1250, "Ł ř ő"),
+        (1251, "Ж я ї"),
+        (1252, "ä é ñ ø"),
+        (1253, "Ω λ"),
+        (1254, "Ş ğ ı"),
+        (1257, "ā ė ļ"),
+    ];
+    let code_pages = code_pages.map(|(number, letters)| {
+        (
+            format!("windows-{number}"),
+            format!("Windows-{number} ({letters})"),
+        )
+    });
+    let options = std::iter::once((String::new(), "Unicode".to_owned())).chain(code_pages);
+    html! { (crate::ui::Field::new("encoding", t!(v, "files-encoding"), "").options(options)) }
 }
 
 /// Like [`crate::ui::form`], for a form with a file.

@@ -43,6 +43,13 @@ fn a_journal_file_books_once_and_only_if_all_its_entries_can() {
     assert!(upload(bank, &april, "--dry-run").contains("0 booked, 0 booked earlier, 2 not booked"));
     assert_eq!(spent(bank), "0");
     assert_upload(bank, &april, 0, "2 booked, 0 booked earlier");
+    let czech = bank.environment.path("czech.csv");
+    let rows = b"C-1,2020-04-30,5100,1.00,,,Dvo\xf8\xe1k\n,,1000,,1.00,EUR\n";
+    std::fs::write(&czech, [HEADER.as_bytes(), rows].concat()).unwrap();
+    let preview = format!("report journal {} --dry-run", czech.display());
+    bank.admin.run(&preview).assert_fails(1, &["line 2", "encoding"]);
+    let named = bank.admin.run_ok(&format!("{preview} --encoding windows-1250"));
+    assert!(named.stdout.contains("Dvořák"), "{named:#?}");
     close(bank, "2020-04");
     let may = rent("M-1", "2020-05-01", "4.00");
     for (rows, code, message) in [

@@ -69,12 +69,16 @@ pub struct ChartLine {
     pub opposite_code: Option<u16>,
 }
 
-/// The text of a file in any common encoding.
+/// The text of a file, which is in UTF-8 unless it has a byte order mark or `encoding` is given.
 ///
 /// # Errors
 /// Fails if it is no text, or too large.
-pub fn decode(bytes: &[u8], max_bytes: usize) -> Result<String, PaymentsError> {
-    text_input::decode(bytes.into(), max_bytes).map_err(|error| match error {
+pub fn decode(
+    bytes: &[u8],
+    max_bytes: usize,
+    encoding: Option<text_input::NamedEncoding>,
+) -> Result<String, PaymentsError> {
+    text_input::decode(bytes.into(), max_bytes, encoding).map_err(|error| match error {
         text_input::TextError::Stopped(refusal) => refusal.into(),
         error => csv_error(1, "", &error.to_string()),
     })

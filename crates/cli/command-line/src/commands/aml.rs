@@ -1,5 +1,6 @@
 //! `shanraq aml`: configures transaction monitoring, and tries its rules on history or on a file.
 
+use super::encoding::EncodingArgs;
 use crate::output::print_line;
 use aml::{CsvOptions, Report, Rules};
 use anyhow::{Context, Result};
@@ -52,6 +53,8 @@ struct BacktestArgs {
     /// Read payments from this file, which has columns for the payer, the payee, the amount and the time.
     #[arg(long, value_name = "FILE")]
     csv: Option<PathBuf>,
+    #[command(flatten)]
+    text: EncodingArgs,
     /// Treat all amounts as equal.
     #[arg(long, requires = "csv")]
     ignore_amounts: bool,
@@ -165,6 +168,7 @@ impl BacktestArgs {
             scale: self.scale,
             ledger: self.ledger,
             exempt_names: self.exempt.clone(),
+            encoding: self.text.encoding,
         };
         let file =
             std::fs::File::open(path).with_context(|| format!("--csv: cannot read {}", path.display()))?;

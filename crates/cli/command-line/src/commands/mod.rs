@@ -37,6 +37,7 @@ pub mod confirm_clock;
 pub mod customer;
 pub mod doctor;
 pub mod drill;
+mod encoding;
 pub mod etcd_connection;
 pub mod export;
 pub mod fence;

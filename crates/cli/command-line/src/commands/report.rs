@@ -2,6 +2,7 @@
 
 mod files;
 
+use super::encoding::EncodingArgs;
 use crate::output::{given_parameters, print_line};
 use anyhow::{Context, Result, bail, ensure};
 use api_types::ledgers::LedgerList;
@@ -42,6 +43,8 @@ enum Action {
         /// Replace it with this file, which is CSV with the columns code, name, type and opposite_code, or what --json prints.
         #[arg(long, value_name = "FILE")]
         set: Option<PathBuf>,
+        #[command(flatten)]
+        text: EncodingArgs,
         /// Only show what the file would change.
         #[arg(long, requires = "set")]
         dry_run: bool,
@@ -50,6 +53,8 @@ enum Action {
     Journal {
         /// It has the columns entry, date, account, debit and credit, and optionally currency and description.
         file: PathBuf,
+        #[command(flatten)]
+        text: EncodingArgs,
         /// Only check the file, and show what it would book.
         #[arg(long)]
         dry_run: bool,
@@ -130,10 +135,12 @@ pub fn run(args: &ReportArgs) -> Result<bool> {
         Action::Rates { day, rates } => {
             return exchange_rates(&args.remote, day.as_deref(), rates).map(|()| true);
         }
-        Action::Chart { set, dry_run } => {
-            return files::chart(&args.remote, set.as_deref(), *dry_run).map(|()| true);
+        Action::Chart { set, text, dry_run } => {
+            return files::chart(&args.remote, set.as_deref(), text.encoding, *dry_run).map(|()| true);
         }
-        Action::Journal { file, dry_run } => return files::journal(&args.remote, file, *dry_run),
+        Action::Journal { file, text, dry_run } => {
+            return files::journal(&args.remote, file, text.encoding, *dry_run);
+        }
     };
     if let Some(path) = &scope.out {
         return export(&args.remote, kind, scope, path)

@@ -1,5 +1,6 @@
 //! `shanraq screening`: imports sanctions lists, and screens names on a node or offline.
 
+use super::encoding::EncodingArgs;
 use crate::output::{format_time, print_line};
 use anyhow::{Context, Result, bail, ensure};
 use api_types::compliance::screening::{
@@ -17,6 +18,7 @@ use std::io::{BufWriter, Read as _, Write as _, stdout};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use text_input::NamedEncoding;
 
 const PATH: &str = "/v1/screening";
 
@@ -59,6 +61,8 @@ enum Action {
         /// Work offline with this list file or directory. May be repeated.
         #[arg(long = "list", value_name = "FILE")]
         lists: Vec<PathBuf>,
+        #[command(flatten)]
+        text: EncodingArgs,
         /// The lowest score of a hit. Default: 0.8.
         #[arg(long, requires = "lists", value_parser = parse_threshold)]
         threshold: Option<f32>,
@@ -68,6 +72,8 @@ enum Action {
         /// A CSV file with the columns `name1` (the screened name) and `name2` (the listed one).
         #[arg(long)]
         pairs: PathBuf,
+        #[command(flatten)]
+        text: EncodingArgs,
         /// The lowest score of a match. Default: 0.8.
         #[arg(long, value_parser = parse_threshold)]
         threshold: Option<f32>,
@@ -123,6 +129,8 @@ struct ImportArgs {
     /// directory of them. Give OFAC's sdn.csv and alt.csv together.
     #[arg(required = true)]
     files: Vec<PathBuf>,
+    #[command(flatten)]
+    text: EncodingArgs,
     /// Accept a list that is older or much shorter than the one in force.
     #[arg(long)]
     force: bool,
@@ -165,27 +173,38 @@ pub fn run(args: &ScreeningArgs) -> Result<bool> {
             name,
             names,
             lists,
+            text,
             threshold,
         } => {
-            let index = Index::new(read_lists(lists)?.into_iter().map(Arc::new));
+            let index = Index::new(read_lists(lists, text.encoding)?.into_iter().map(Arc::new));
             let input = names
                 .as_deref()
-                .map_or_else(|| Ok(name.join("\n").into_bytes()), read_file)?;
+                .map_or_else(|| Ok(name.join("\n")), |path| read_text(path, text.encoding))?;
             let (threshold, mut out) = (
                 threshold.unwrap_or(DEFAULT_THRESHOLD),
                 BufWriter::new(stdout().lock()),
             );
-            let summary =
-                screening::check_names(&index, &input, threshold, format, &mut out).context("the names")?;
+            let summary = screening::check_names(&index, input.as_bytes(), threshold, format, &mut out)
+                .context("the names")?;
             out.flush()?;
             return Ok(names.is_some() || summary.matched == 0);
         }
-        Action::Compare { pairs, threshold } => {
+        Action::Compare {
+            pairs,
+            text,
+            threshold,
+        } => {
             let (threshold, mut out) = (
                 threshold.unwrap_or(DEFAULT_THRESHOLD),
                 BufWriter::new(stdout().lock()),
             );
-            screening::compare_pairs(&read_file(pairs)?, threshold, format, &mut out).context("--pairs")?;
+            screening::compare_pairs(
+                read_text(pairs, text.encoding)?.as_bytes(),
+                threshold,
+                format,
+                &mut out,
+            )
+            .context("--pairs")?;
             return Ok(out.flush().map(|()| true)?);
         }
     };
@@ -208,7 +227,7 @@ fn remove(client: &AdminClient, source: Source) -> Result<Option<Response<Screen
 
 /// Returns the final status, with the differences and the node's warnings for all the lists.
 fn import(client: &AdminClient, args: &ImportArgs) -> Result<Response<ScreeningStatus>> {
-    let mut lists = read_lists(&args.files)?;
+    let mut lists = read_lists(&args.files, args.text.encoding)?;
     if let Some(name) = args.name {
         ensure!(lists.len() == 1, "--name needs exactly one list");
         lists[0].rename(name).context("--name")?;
@@ -286,8 +305,12 @@ fn read_file(path: &Path) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
+fn read_text(path: &Path, encoding: Option<NamedEncoding>) -> Result<String> {
+    screening::read_text(&read_file(path)?, encoding).with_context(|| path.display().to_string())
+}
+
 /// Reads each file as a list of its own, except that OFAC's CSV files form one list together.
-fn read_lists(paths: &[PathBuf]) -> Result<Vec<List>> {
+fn read_lists(paths: &[PathBuf], encoding: Option<NamedEncoding>) -> Result<Vec<List>> {
     let mut files = Vec::new();
     for path in paths {
         match std::fs::read_dir(path) {
@@ -299,7 +322,7 @@ fn read_lists(paths: &[PathBuf]) -> Result<Vec<List>> {
     let (mut lists, mut ofac_files) = (Vec::<List>::new(), Vec::new());
     for path in &files {
         let bytes = read_file(path)?;
-        match screening::read_list_with_warnings(&[&bytes]) {
+        match screening::read_list_with_warnings(&[&bytes], encoding) {
             Ok((list, warnings))
                 if !matches!(list.source, Source::Ofac | Source::OfacConsolidated)
                     || list.published.is_some() =>
@@ -317,7 +340,7 @@ fn read_lists(paths: &[PathBuf]) -> Result<Vec<List>> {
         let (names, files): (Vec<&str>, Vec<&[u8]>) =
             ofac_files.iter().map(|(name, it)| (&name[..], &it[..])).unzip();
         let (list, warnings) =
-            screening::read_list_with_warnings(&files).with_context(|| names.join(", "))?;
+            screening::read_list_with_warnings(&files, encoding).with_context(|| names.join(", "))?;
         for warning in warnings {
             eprintln!("warning: {}: {warning}", names.join(", "));
         }

@@ -5,12 +5,17 @@ pub(crate) mod xml;
 
 use crate::FILE_BYTES_MAX;
 use crate::error::ListError;
-use text_input::TextError;
 use text_input::encoding::undo_double_encoding;
+use text_input::{NamedEncoding, TextError};
 
 /// Decodes a file into text whose lines end in a line feed.
-pub(crate) fn read_text(bytes: &[u8]) -> Result<String, ListError> {
-    let text = text_input::decode(bytes.into(), FILE_BYTES_MAX).map_err(list_error)?;
+///
+/// # Errors
+/// Fails if the file is empty, too large, or no text in that encoding.
+pub fn read_text(bytes: &[u8], encoding: Option<NamedEncoding>) -> Result<String, ListError> {
+    let bytes = text_input::decompress(bytes.into(), FILE_BYTES_MAX).map_err(list_error)?;
+    let encoding = encoding.or_else(|| publishers_encoding(&bytes));
+    let text = text_input::decode(bytes, FILE_BYTES_MAX, encoding).map_err(list_error)?;
     if text.contains('\0') {
         return Err(ListError::Encoding(
             "the file contains zero bytes, so it is damaged or is not text".into(),
@@ -24,6 +29,16 @@ pub(crate) fn read_text(bytes: &[u8]) -> Result<String, ListError> {
     Ok(text)
 }
 
+/// OFSI and OFAC have published their CSV files in Windows-1252, and in UTF-8.
+fn publishers_encoding(bytes: &[u8]) -> Option<NamedEncoding> {
+    let first_line = bytes.split(|byte| *byte == b'\n').next()?;
+    let is_publishers =
+        first_line.starts_with(b"Last Updated,") || first_line.windows(5).any(|it| it == b",-0- ");
+    let chunk = bytes.utf8_chunks().next().filter(|_| is_publishers)?;
+    // An invalid byte after valid letters is damage.
+    (chunk.valid().is_ascii() && !chunk.invalid().is_empty()).then_some(NamedEncoding::WINDOWS_1252)
+}
+
 fn list_error(error: TextError) -> ListError {
     let message = error.to_string();
     match error {
@@ -34,6 +49,8 @@ fn list_error(error: TextError) -> ListError {
         TextError::Stopped(refusal) => refusal.into(),
         TextError::DamagedGzip(_) => ListError::Damaged(message),
         TextError::OtherFormat(_) => ListError::UnknownFormat(message),
-        TextError::UnknownEncoding | TextError::Malformed { .. } => ListError::Encoding(message),
+        TextError::ZeroBytes | TextError::IsUtf8 { .. } | TextError::Malformed { .. } => {
+            ListError::Encoding(message)
+        }
     }
 }

@@ -24,14 +24,17 @@ use crate::list::List;
 /// Fails if a file is empty, truncated, damaged, too large or in an unknown format, or if the files do not belong
 /// together.
 pub fn read_list(files: &[&[u8]]) -> Result<List, ListError> {
-    read_list_with_warnings(files).map(|(list, _)| list)
+    read_list_with_warnings(files, None).map(|(list, _)| list)
 }
 
-/// Like [`read_list`], and also says which columns and values were not read.
+/// Like [`read_list`], for files in any encoding, and also says which columns and values were not read.
 ///
 /// # Errors
 /// The same as [`read_list`].
-pub fn read_list_with_warnings(files: &[&[u8]]) -> Result<(List, Vec<String>), ListError> {
+pub fn read_list_with_warnings(
+    files: &[&[u8]],
+    encoding: Option<text_input::NamedEncoding>,
+) -> Result<(List, Vec<String>), ListError> {
     let mut warnings = Vec::new();
     if files.is_empty() {
         return Err(ListError::Empty("no file was given".into()));
@@ -42,7 +45,7 @@ pub fn read_list_with_warnings(files: &[&[u8]]) -> Result<(List, Vec<String>), L
             1 => error,
             count => error.at(format_args!("file {} of {count}", position + 1)),
         };
-        let mut text = read_text(bytes).map_err(locate)?;
+        let mut text = read_text(bytes, encoding).map_err(locate)?;
         if !is_xml(&text) && ofac_files.add(&mut text).map_err(locate)? {
             continue;
         }

@@ -39,7 +39,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Operation::new(Writer, Permission::Compliance, "importSanctionsList", "Put a sanctions list into force, and rescreen account holders and waiting payments.")
             .changes_state().long_running()
             .rest(RestBinding::new("POST", "/v1/screening/lists")
-                .max_body_bytes(payments::UPLOAD_BYTES_MAX).parameters(&["ForceList", "ListName", "DryRun"]).error_statuses(&[422]))
+                .max_body_bytes(payments::UPLOAD_BYTES_MAX).parameters(&["ForceList", "ListName", "DryRun", "Encoding"]).error_statuses(&[422]))
             .handler(import),
         Operation::new(Writer, Permission::Compliance, "removeSanctionsList", "Remove a sanctions list. Without any list, screening is off.")
             .changes_state()
@@ -189,13 +189,18 @@ struct UploadedList {
     warnings: Vec<String>,
 }
 
-fn read_upload(file: &[u8], name: Option<&str>, keeps_details: bool) -> Result<UploadedList, ApiError> {
+fn read_upload(
+    file: &[u8],
+    encoding: Option<text_input::NamedEncoding>,
+    name: Option<&str>,
+    keeps_details: bool,
+) -> Result<UploadedList, ApiError> {
     // The command line reads large and multi-file lists itself, and sends their compact encoding.
     if file.starts_with(b"SQSL") {
         budget::reserve(file.len() * DECODED_BYTES_PER_BYTE)?;
     }
     let decoded = screening::List::decode(file).map(|list| (list, Vec::new()));
-    let read = decoded.or_else(|_| screening::read_list_with_warnings(&[file]));
+    let read = decoded.or_else(|_| screening::read_list_with_warnings(&[file], encoding));
     let invalid = |error: screening::ListError| ApiError::InvalidFile {
         detail: error.to_string(),
         line: None,
@@ -223,15 +228,17 @@ fn read_upload(file: &[u8], name: Option<&str>, keeps_details: bool) -> Result<U
 }
 
 async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> RestResult<ScreeningStatus> {
-    let [force, name, dry_run] = params::parse_query(input.uri.query(), &["force", "name", "dry_run"])?
-        .map(|value| value.map(String::from));
+    let [force, name, dry_run, encoding] =
+        params::parse_query(input.uri.query(), &["force", "name", "dry_run", "encoding"])?
+            .map(|value| value.map(String::from));
     let is_forced = params::flag("force", force.as_deref())?;
     let is_dry_run = params::flag("dry_run", dry_run.as_deref())?;
+    let encoding = crate::encoding::parse(encoding.as_deref())?;
     let file = input.read_file(&state, &call).await?;
     let can_extend = state.gateway.controls.can_store_extended_lists();
     // The worker is kept while the index is built, or further lists would take the memory that this one needs.
     let worker = state.list_workers.acquire(call.deadline).await?;
-    let read = node::run_job(move || Ok((read_upload(&file, name.as_deref(), can_extend), worker)));
+    let read = node::run_job(move || Ok((read_upload(&file, encoding, name.as_deref(), can_extend), worker)));
     let (list, worker) = read.await.map_err(|_| ApiError::ResponseLost)?;
     let mut list = list?;
     reserve_index(&state, &call, &list).await?;

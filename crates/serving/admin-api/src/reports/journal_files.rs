@@ -32,18 +32,19 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
         Operation::new(Reader, Permission::ReadBooks, "previewJournalFile", "Check a CSV file of journal entries without booking it. You must be allowed to book them, and to read all books.")
             .with_targets(action::TRANSFERS).long_running()
-            .rest(RestBinding::new("POST", "/v1/journal-files/preview").max_body_bytes(FILE_BYTES_MAX).error_statuses(&[422]))
+            .rest(RestBinding::new("POST", "/v1/journal-files/preview").max_body_bytes(FILE_BYTES_MAX).parameters(&["Encoding"]).error_statuses(&[422]))
             .handler(preview),
         Operation::new(Writer, Permission::Post, "bookJournalFile", "Book the new entries of a CSV file, unless its preview refuses one. You must be allowed to read all books.")
             .with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().long_running()
-            .rest(RestBinding::new("POST", "/v1/journal-files").max_body_bytes(FILE_BYTES_MAX).parameters(&["JournalPreviewed"]).error_statuses(&[422]))
+            .rest(RestBinding::new("POST", "/v1/journal-files").max_body_bytes(FILE_BYTES_MAX).parameters(&["JournalPreviewed", "Encoding"]).error_statuses(&[422]))
             .handler(book),
     ]
 }
 
 async fn preview(state: ApiState, call: Call, input: Input<FileBody>) -> RestResult<JournalFile> {
-    params::parse_query(input.uri.query(), &[])?;
-    let (entries, file) = Box::pin(read(&state, &call, input)).await?;
+    let [encoding] = params::parse_query(input.uri.query(), &["encoding"])?;
+    let encoding = crate::encoding::parse(encoding.as_deref())?;
+    let (entries, file) = Box::pin(read(&state, &call, input, encoding)).await?;
     respond(
         file,
         state
@@ -55,9 +56,10 @@ async fn preview(state: ApiState, call: Call, input: Input<FileBody>) -> RestRes
 }
 
 async fn book(state: ApiState, call: Call, input: Input<FileBody>) -> RestResult<JournalFile> {
-    let [previewed] = params::parse_query(input.uri.query(), &["previewed"])?;
+    let [previewed, encoding] = params::parse_query(input.uri.query(), &["previewed", "encoding"])?;
+    let encoding = crate::encoding::parse(encoding.as_deref())?;
     let previewed = previewed.as_deref().map(str::to_owned);
-    let (entries, file) = Box::pin(read(&state, &call, input)).await?;
+    let (entries, file) = Box::pin(read(&state, &call, input, encoding)).await?;
     if previewed.is_some_and(|it| it != file.digest) {
         return Err(ApiError::invalid_parameter(
             "previewed",
@@ -101,13 +103,14 @@ async fn read(
     state: &ApiState,
     call: &Call,
     mut input: Input<FileBody>,
+    encoding: Option<text_input::NamedEncoding>,
 ) -> Result<(Vec<JournalEntry>, JournalFile), ApiError> {
     let bytes = input.read_file(state, call).await?;
     let (gateway, request) = (&*state.gateway, call.auth_request());
     gateway.require_all_books(request)?;
     let parse = move || {
-        let text =
-            accounting_files::decode(&bytes, FILE_BYTES_MAX).map_err(|error| ApiError::from(&error))?;
+        let text = accounting_files::decode(&bytes, FILE_BYTES_MAX, encoding)
+            .map_err(|error| ApiError::from(&error))?;
         accounting_files::read_journal(&text).map_err(|error| ApiError::from(&error))
     };
     let stated = state.plan_workers.run(call.deadline, parse).await?;

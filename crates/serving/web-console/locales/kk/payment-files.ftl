@@ -10,6 +10,7 @@ files-later-wait = Әзірге өткізіп жіберу
 files-later-schedule = Төлем күніне жоспарлау
 files-later-book = Қазір төлеу
 files-check = Файлды тексеру
+files-encoding = Кодтау
 files-sample = Демо-банкке арналған үлгіні жүктеп алу
 files-retry-is-safe = Сол файлды қайта жүктеу қауіпсіз: ештеңе екі рет төленбейді.
 

@@ -10,6 +10,7 @@ files-later-wait = Пока пропустить
 files-later-schedule = Запланировать на дату платежа
 files-later-book = Оплатить сейчас
 files-check = Проверить файл
+files-encoding = Кодировка
 files-sample = Скачать пример для демо-банка
 files-retry-is-safe = Повторная загрузка того же файла безопасна: ничего не будет оплачено дважды.
 

@@ -31,8 +31,13 @@ pub(super) async fn show(v: Visitor, query: Params) -> PageResult {
 pub(super) async fn import(v: Visitor, request: Request) -> PageResult {
     let imported = async {
         let upload = Upload::read(request).await?;
-        let query = [("force", "force"), ("name", "list"), ("dry_run", "dry_run")]
-            .map(|(parameter, field)| (parameter, upload.fields.get(field)));
+        let query = [
+            ("force", "force"),
+            ("name", "list"),
+            ("dry_run", "dry_run"),
+            ("encoding", "encoding"),
+        ]
+        .map(|(parameter, field)| (parameter, upload.fields.get(field)));
         let response = upload.send(&v, &url(&format!("{API}/lists"), &query)).await?;
         let is_dry_run = upload.fields.get("dry_run") == "true";
         crate::json::parse::<ScreeningStatus>(response).map(|status| import_report(&v, &status, is_dry_run))
@@ -185,6 +190,7 @@ async fn page(v: &Visitor, form: &Params, notice: Markup, check_result: Markup) 
     };
     let import = html! {
         (Field::new("file", t!(v, "files-file"), "").kind("file").hint(t!(v, "screening-file-hint")).required())
+        (multipart::encoding_field(v))
         (Field::new("list", t!(v, "screening-list-name"), "").hint(t!(v, "screening-list-name-hint")))
         label.choice { input type="checkbox" name="dry_run" value="true"; (t!(v, "screening-dry-run")) }
         label.choice { input type="checkbox" name="force" value="true"; (t!(v, "screening-force")) }

@@ -57,7 +57,9 @@ pub(super) async fn download(v: Visitor) -> PageResult {
 pub(super) async fn upload(v: Visitor, request: Request) -> PageResult {
     v.require("setChartOfAccounts")?;
     let form = Upload::read_or_carried(request).await?;
-    let chart = match payments::accounting_files::decode(&form.file, FILE_BYTES_MAX)
+    let encoding = form.fields.given("encoding").map(str::parse).transpose();
+    let encoding = encoding.or(Err(crate::problem::Problem::from_status(StatusCode::BAD_REQUEST)))?;
+    let chart = match payments::accounting_files::decode(&form.file, FILE_BYTES_MAX, encoding)
         .and_then(|text| files::read_chart(&text))
     {
         Ok(chart) => chart,

@@ -53,6 +53,7 @@ pub(super) fn attachment(name: &str, format: Format, body: Body) -> Response {
 pub(super) fn upload_card(v: &Visitor, action: &str, hint: String, download: Markup) -> Markup {
     let fields = html! {
         (ui::Field::new("file", t!(v, "files-file"), "").kind("file").hint(hint).required())
+        (crate::multipart::encoding_field(v))
         p.actions { button { (t!(v, "preview")) } (download) }
     };
     ui::card(

@@ -48,9 +48,10 @@ fn page(v: &Visitor, outcome: Markup) -> Response {
 
 pub(super) async fn upload(v: Visitor, request: Request) -> PageResult {
     let form = Upload::read_or_carried(request).await?;
+    let encoding = ("encoding", form.fields.get("encoding"));
     let target = match form.fields.given("previewed") {
-        Some(digest) => url("/v1/journal-files", &[("previewed", digest)]),
-        None => "/v1/journal-files/preview".to_owned(),
+        Some(digest) => url("/v1/journal-files", &[("previewed", digest), encoding]),
+        None => url("/v1/journal-files/preview", &[encoding]),
     };
     match form.send(&v, &target).await.and_then(parse_outcome) {
         Ok(file) => Ok(page(&v, outcome(&v, &form, &file))),

@@ -143,6 +143,7 @@ fn audit_step(v: &Visitor, audit: &Value) -> Step {
 fn sanctions_step(v: &Visitor, screening: &ScreeningStatus) -> Step {
     let fields = html! {
         (Field::new("file", t!(v, "files-file"), "").kind("file").hint(t!(v, "screening-file-hint")).required())
+        (multipart::encoding_field(v))
         (submit_button(&t!(v, "screening-import")))
     };
     Step {
@@ -222,7 +223,15 @@ async fn import_list(v: Visitor, request: Request) -> PageResult {
     require_permission(&v)?;
     let upload = Upload::read(request).await?;
     let result = async {
-        upload.send(&v, "/v1/screening/lists").await?;
+        upload
+            .send(
+                &v,
+                &crate::params::url(
+                    "/v1/screening/lists",
+                    &[("encoding", upload.fields.get("encoding"))],
+                ),
+            )
+            .await?;
         let mut fields = v.get_as::<ScreeningStatus>("/v1/screening").await?.fields;
         fields.extend(REMITTANCE_FIELDS.map(str::to_owned));
         v.put("/v1/screening", &json!({ "fields": fields })).await

@@ -12,27 +12,38 @@ use report_tables::{english, files};
 use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
+use text_input::NamedEncoding;
 
-fn read_text(path: &Path) -> Result<String> {
+fn read_text(path: &Path, encoding: Option<NamedEncoding>) -> Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?
         .take(UPLOAD_BYTES_MAX as u64 + 1)
         .read_to_end(&mut bytes)?;
-    Ok(payments::accounting_files::decode(&bytes, UPLOAD_BYTES_MAX)?)
+    Ok(payments::accounting_files::decode(
+        &bytes,
+        UPLOAD_BYTES_MAX,
+        encoding,
+    )?)
 }
 
-fn read_chart(path: &Path) -> Result<ChartOfAccounts> {
-    let text = read_text(path)?;
+fn read_chart(path: &Path, encoding: Option<NamedEncoding>) -> Result<ChartOfAccounts> {
+    let text = read_text(path, encoding)?;
     Ok(match text.trim_start().starts_with(['{', '[']) {
         true => serde_json::from_str(&text)?,
         false => files::read_chart(&text)?,
     })
 }
 
-pub(super) fn chart(remote: &RemoteArgs, replacement: Option<&Path>, is_dry_run: bool) -> Result<()> {
+pub(super) fn chart(
+    remote: &RemoteArgs,
+    replacement: Option<&Path>,
+    encoding: Option<NamedEncoding>,
+    is_dry_run: bool,
+) -> Result<()> {
     const PATH: &str = "/v1/chart-of-accounts";
     let client = AdminClient::new(remote)?.for_long_work();
-    let read = |path: &Path| read_chart(path).with_context(|| format!("cannot read {}", path.display()));
+    let read =
+        |path: &Path| read_chart(path, encoding).with_context(|| format!("cannot read {}", path.display()));
     let chart: ChartOfAccounts = match replacement.map(read).transpose()? {
         Some(new) if is_dry_run && remote.json => new,
         Some(new) if is_dry_run => {
@@ -62,8 +73,13 @@ pub(super) fn chart(remote: &RemoteArgs, replacement: Option<&Path>, is_dry_run:
 }
 
 /// Returns false if an entry was refused.
-pub(super) fn journal(remote: &RemoteArgs, path: &Path, is_dry_run: bool) -> Result<bool> {
-    let text = read_text(path).with_context(|| format!("cannot read {}", path.display()))?;
+pub(super) fn journal(
+    remote: &RemoteArgs,
+    path: &Path,
+    encoding: Option<NamedEncoding>,
+    is_dry_run: bool,
+) -> Result<bool> {
+    let text = read_text(path, encoding).with_context(|| format!("cannot read {}", path.display()))?;
     let target = if is_dry_run {
         "/v1/journal-files/preview"
     } else {

@@ -189,8 +189,6 @@ fn a_cluster_becomes_healthy_and_survives_the_kill_of_its_primary() {
         status.healthy && is_new_primary(&status.primary)
     });
 
-    etcd_restore::keeps_a_commit_that_the_former_primary_lacks(&running, &snapshot, &first_primary);
-
     // A killed process restarts automatically; a stopped one stays down until it is started.
     running.control(ControlAction::Kill, "h3/etcd");
     let etcd_restarted = |status: &local_cluster::Status| {
@@ -219,6 +217,7 @@ fn a_cluster_becomes_healthy_and_survives_the_kill_of_its_primary() {
     local_cluster::drain(running.cluster.topology(), &HostName("h3".to_owned()), true).unwrap();
     local_cluster::drain(running.cluster.topology(), &HostName("h3".to_owned()), false).unwrap();
 
+    etcd_restore::keeps_a_commit_that_the_former_primary_lacks(&running, &snapshot, &first_primary);
     host_that_lost_its_disk_rejoins(&running);
 
     // A password changed while the cluster is down takes effect in PostgreSQL and PgBouncer once it is up.

@@ -218,6 +218,7 @@ fn a_cluster_becomes_healthy_and_survives_the_kill_of_its_primary() {
     local_cluster::drain(running.cluster.topology(), &HostName("h3".to_owned()), false).unwrap();
 
     etcd_restore::keeps_a_commit_that_the_former_primary_lacks(&running, &snapshot, &first_primary);
+    etcd_restore::elects_a_primary_despite_an_abandoned_timeline(&running);
     host_that_lost_its_disk_rejoins(&running);
 
     // A password changed while the cluster is down takes effect in PostgreSQL and PgBouncer once it is up.

@@ -4,16 +4,17 @@
 //! have been the primary since. Patroni therefore starts only after those keys say that the last primary is unknown.
 
 use crate::etcd_access::EtcdAccess;
-use crate::health_check::HealthChecker;
+use crate::health_check::{HealthChecker, REQUEST_TIMEOUT};
 use crate::host_manager::{concurrently, start_services, stop_services};
 use crate::regions::require_reachable;
-use crate::{ClusterError, HostManager};
+use crate::{ClusterError, HostManager, http};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use topology::{DurabilityMode, ProcessKind, Role, Secrets, Topology};
+use topology::{DurabilityMode, Host, ProcessKind, Role, Secrets, Topology};
 
 /// A running Patroni or node remembers etcd's later state, and would ignore the restored one.
 const ETCD_CLIENTS: [ProcessKind; 2] = [ProcessKind::Patroni, ProcessKind::Node];
@@ -39,6 +40,9 @@ const REPLACE: &str = r#"set -eu
 [ ! -d "$1/member" ] || mv "$1/member" "$1.$2"
 mv "$1.restored/data/member" "$1/member"
 rm -rf "$1.restored""#;
+
+/// Prints the history file of the latest timeline that the PostgreSQL data directory `$1` knows. Their names sort by timeline.
+const LATEST_TIMELINE: &str = r#"ls "$1/pg_wal/" 2> /dev/null | grep '\.history$' | tail -n 1"#;
 
 /// Replaces the data of every etcd member of a site with a snapshot, and waits until PostgreSQL has a leader again. The
 /// former data is kept. An interrupted restore can be repeated.
@@ -92,19 +96,52 @@ pub fn restore_etcd(
     EtcdAccess::open(site, secrets_dir, secrets.etcd.as_ref())?.request("kv/txn", &forget_primary(site))?;
 
     report("starting Patroni and the nodes");
-    start_services(site, manager, &ETCD_CLIENTS)?;
+    let first = first_candidates(site, manager)?;
+    concurrently(first.iter().copied(), |host| {
+        manager.start(host, ProcessKind::Patroni)
+    })?;
+    let is_leader = |host: &&Host| {
+        let endpoint = checker.endpoint(host, site.ports.patroni, &tls);
+        // A candidate holds the leader key while the fence may still turn it down.
+        let status = http::get(&endpoint, "/leader", REQUEST_TIMEOUT)
+            .ok()
+            .filter(|it| it.status == 200);
+        let status = status.and_then(|it| it.json(&endpoint).ok());
+        status.is_some_and(|it| it["role"] == "primary" || it["role"] == "standby_leader")
+    };
     wait_until(
         "PostgreSQL has no leader; see docs/runbooks/primary-lost.md",
-        || {
-            let mut servers = site.hosts_with(Role::Postgres).peekable();
-            servers.peek().is_none()
-                || servers.any(|host| {
-                    ["/primary", "/standby-leader"]
-                        .iter()
-                        .any(|path| checker.responds_ok(host, site.ports.patroni, path, &tls))
-                })
-        },
-    )
+        || first.is_empty() || first.iter().any(is_leader),
+    )?;
+    start_services(site, manager, &ETCD_CLIENTS)
+}
+
+/// The servers that hold the election: those on the latest timeline, if they are enough.
+///
+/// Patroni compares only WAL positions. A former primary with a longer, abandoned end would win every election, and the
+/// fence would turn it down every time.
+fn first_candidates<'a>(
+    site: &'a Topology,
+    manager: &dyn HostManager,
+) -> Result<Vec<&'a Host>, ClusterError> {
+    let mut by_timeline = BTreeMap::<String, Vec<&Host>>::new();
+    for host in site.hosts_with(Role::Postgres) {
+        let args = [host.directories.postgres().display().to_string()];
+        let timeline = manager.run(host, LATEST_TIMELINE, &args, &[])?;
+        by_timeline.entry(timeline).or_default().push(host);
+    }
+    let mut candidates = Vec::new();
+    for hosts in by_timeline.into_values().rev() {
+        if candidates.len() <= quorum(site) {
+            candidates.extend(hosts);
+        }
+    }
+    Ok(candidates)
+}
+
+/// How many servers can lack an acknowledged commit, which is on its primary and on at least one standby.
+fn quorum(site: &Topology) -> usize {
+    site.hosts_with(Role::Postgres).count().saturating_sub(2)
 }
 
 /// The transaction that makes every server a voter of a primary that is gone.
@@ -115,9 +152,8 @@ fn forget_primary(site: &Topology) -> Value {
         .into();
     if site.durability.mode == DurabilityMode::Quorum {
         let servers: Vec<&str> = site.hosts_with(Role::Postgres).map(|it| &*it.name.0).collect();
-        // An acknowledged commit is on its primary and on at least one standby, so it is missing on at most this many servers.
-        let quorum = servers.len().saturating_sub(2);
-        let sync = json!({ "leader": UNKNOWN_PRIMARY, "sync_standby": servers.join(","), "quorum": quorum });
+        let sync =
+            json!({ "leader": UNKNOWN_PRIMARY, "sync_standby": servers.join(","), "quorum": quorum(site) });
         changes.push(
             json!({ "request_put": { "key": key("sync"), "value": STANDARD.encode(sync.to_string()) } }),
         );

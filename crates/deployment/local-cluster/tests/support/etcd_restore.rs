@@ -112,3 +112,35 @@ pub fn keeps_a_commit_that_the_former_primary_lacks(
     running.wait_for("healthy after the restore", |status| status.healthy);
     on_primary("alter role current_user reset work_mem").unwrap();
 }
+
+/// The primary dies with more WAL than its successor will have, and is still down when etcd is restored.
+pub fn elects_a_primary_despite_an_abandoned_timeline(running: &RunningCluster) {
+    let (topology, secrets) = (running.cluster.topology(), running.cluster.secrets_dir());
+    let snapshot = take_snapshot(running);
+    let former = running.wait_for("healthy", |it| it.healthy).primary.unwrap();
+    let query = |host: &HostName, sql| running.query(host, topology.ports.postgres, "shanraq_writer", sql);
+    let standbys = || topology.hosts.iter().filter(|it| it.name != former);
+    let hosts = SupervisedHosts(running.cluster.directory().to_owned());
+    standbys().for_each(|host| hosts.stop(host, ProcessKind::Patroni).unwrap());
+    let unreplicated =
+        "set synchronous_commit = local; select pg_logical_emit_message(true, '', repeat('x', 40000000))";
+    query(&former, unreplicated).unwrap();
+    hosts
+        .stop(topology.host(&former).unwrap(), ProcessKind::Patroni)
+        .unwrap();
+    standbys().for_each(|host| hosts.start(host, ProcessKind::Patroni).unwrap());
+    let successor = running.wait_for("a successor", |it| {
+        it.primary.as_ref().is_some_and(|it| *it != former)
+    });
+    query(
+        &successor.primary.unwrap(),
+        "alter role current_user set work_mem = '9MB'",
+    )
+    .unwrap();
+
+    rollout::restore_etcd(topology, &secrets, &hosts, &snapshot, &mut |_| {}).unwrap();
+    let primary = running
+        .wait_for("healthy with the former primary", |it| it.healthy)
+        .primary;
+    assert_eq!(query(&primary.unwrap(), "show work_mem").as_deref(), Ok("9MB"));
+}

@@ -9,6 +9,7 @@ use std::str::FromStr;
 pub struct NamedEncoding(&'static Encoding);
 
 impl NamedEncoding {
+    pub const UTF_8: Self = Self(UTF_8);
     pub const WINDOWS_1252: Self = Self(WINDOWS_1252);
 }
 
@@ -33,9 +34,14 @@ pub(crate) fn choose(bytes: &[u8], named: Option<NamedEncoding>) -> Result<&'sta
     // A declaration that was readable as single bytes cannot be in UTF-16.
     let declared = declared.map(Encoding::output_encoding);
     let encoding = declared.or(named.map(|it| it.0)).unwrap_or(UTF_8);
-    if encoding.is_single_byte() && !bytes.is_ascii() && str::from_utf8(bytes).is_ok() {
+    // Text in a code page is hardly ever valid UTF-8 as well. Each line counts, because files get joined.
+    let is_utf8 = |line: &[u8]| !line.is_ascii() && str::from_utf8(line).is_ok();
+    if encoding.is_single_byte()
+        && let Some(index) = bytes.split(|byte| *byte == b'\n').position(is_utf8)
+    {
         return Err(TextError::IsUtf8 {
             encoding: encoding.name(),
+            line: index + 1,
         });
     }
     Ok(encoding)

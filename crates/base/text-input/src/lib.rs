@@ -53,11 +53,11 @@ pub enum TextError {
     )]
     ZeroBytes,
     #[error(
-        "the file is in UTF-8, and reading it as {encoding} would garble its letters; set `encoding` to utf-8, or correct its declaration"
+        "line {line}: the text is in UTF-8, and {encoding} would garble it; save the whole file as UTF-8, and name no other encoding"
     )]
-    IsUtf8 { encoding: &'static str },
+    IsUtf8 { encoding: &'static str, line: usize },
     #[error(
-        "line {line} is not valid {encoding}; save the file as UTF-8, or set `encoding` to the one that it has, such as windows-1250"
+        "line {line}: the text is not valid {encoding}; save the file as UTF-8, or set `encoding` to the one that it has, such as windows-1250"
     )]
     Malformed { encoding: &'static str, line: usize },
     #[error("line {line}: the row is longer than {} MiB; check for a missing closing quote", ROW_BYTES_MAX >> 20)]

@@ -85,6 +85,11 @@ fn a_code_page_is_read_only_if_it_is_named() {
             named(text.as_bytes(), label),
             Err(TextError::IsUtf8 { .. })
         ));
+        let joined = [&bytes, text.as_bytes()].concat();
+        assert!(matches!(
+            named(&joined, label),
+            Err(TextError::IsUtf8 { line: 4, .. })
+        ));
         assert_eq!(named(format!("\u{feff}{text}").as_bytes(), label), Ok(text));
     }
     assert_eq!(strict(b"a\0b\0"), Err(TextError::ZeroBytes));

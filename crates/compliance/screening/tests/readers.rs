@@ -138,6 +138,28 @@ fn resaved_files_give_the_same_list() {
 }
 
 #[test]
+fn a_named_encoding_shows_its_names_and_leaves_a_publishers_file_alone() {
+    let read_as =
+        |file: &[u8], label: &str| screening::read_list_with_warnings(&[file], label.parse().ok()).unwrap();
+    let own = encoding_rs::WINDOWS_1250
+        .encode("name\nJan Nowak\nŁukasz Wałęsa\n")
+        .0;
+    for (label, name) in [
+        ("windows-1250", "Łukasz Wałęsa"),
+        ("windows-1252", "£ukasz Wa³êsa"),
+    ] {
+        let (_, warnings) = read_as(&own, label);
+        assert!(
+            warnings[0].contains(name) && !warnings[0].contains("Nowak"),
+            "{warnings:?}"
+        );
+    }
+    for file in [encoding_rs::WINDOWS_1252.encode(OFSI).0, OFSI.as_bytes().into()] {
+        assert_eq!(read_as(&file, "windows-1251").0, read(OFSI));
+    }
+}
+
+#[test]
 fn a_truncated_file_is_never_a_shorter_list() {
     for text in [UN, OFAC_XML, SDN, EU_XML, UK_XML, OFSI] {
         // OFSI's format has no end marker, so a cut between rows leaves a valid file.

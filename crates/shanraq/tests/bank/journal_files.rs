@@ -47,7 +47,9 @@ fn a_journal_file_books_once_and_only_if_all_its_entries_can() {
     let rows = b"C-1,2020-04-30,5100,1.00,,,Dvo\xf8\xe1k\n,,1000,,1.00,EUR\n";
     std::fs::write(&czech, [HEADER.as_bytes(), rows].concat()).unwrap();
     let preview = format!("report journal {} --dry-run", czech.display());
-    bank.admin.run(&preview).assert_fails(1, &["line 2", "encoding"]);
+    bank.admin
+        .run(&preview)
+        .assert_fails(1, &["PAY-0005: line 2: the text", "encoding"]);
     let named = bank.admin.run_ok(&format!("{preview} --encoding windows-1250"));
     assert!(named.stdout.contains("Dvořák"), "{named:#?}");
     close(bank, "2020-04");

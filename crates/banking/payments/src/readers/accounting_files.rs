@@ -80,6 +80,14 @@ pub fn decode(
 ) -> Result<String, PaymentsError> {
     text_input::decode(bytes.into(), max_bytes, encoding).map_err(|error| match error {
         text_input::TextError::Stopped(refusal) => refusal.into(),
+        text_input::TextError::Malformed { line, .. } | text_input::TextError::IsUtf8 { line, .. } => {
+            let message = error.to_string();
+            csv_error(
+                line as u64,
+                "",
+                message.trim_start_matches(&format!("line {line}: ")),
+            )
+        }
         error => csv_error(1, "", &error.to_string()),
     })
 }

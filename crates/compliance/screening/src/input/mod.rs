@@ -14,7 +14,7 @@ use text_input::{NamedEncoding, TextError};
 /// Fails if the file is empty, too large, or no text in that encoding.
 pub fn read_text(bytes: &[u8], encoding: Option<NamedEncoding>) -> Result<String, ListError> {
     let bytes = text_input::decompress(bytes.into(), FILE_BYTES_MAX).map_err(list_error)?;
-    let encoding = encoding.or_else(|| publishers_encoding(&bytes));
+    let encoding = publishers_encoding(&bytes).or(encoding);
     let text = text_input::decode(bytes, FILE_BYTES_MAX, encoding).map_err(list_error)?;
     if text.contains('\0') {
         return Err(ListError::Encoding(
@@ -34,9 +34,10 @@ fn publishers_encoding(bytes: &[u8]) -> Option<NamedEncoding> {
     let first_line = bytes.split(|byte| *byte == b'\n').next()?;
     let is_publishers =
         first_line.starts_with(b"Last Updated,") || first_line.windows(5).any(|it| it == b",-0- ");
-    let chunk = bytes.utf8_chunks().next().filter(|_| is_publishers)?;
-    // An invalid byte after valid letters is damage.
-    (chunk.valid().is_ascii() && !chunk.invalid().is_empty()).then_some(NamedEncoding::WINDOWS_1252)
+    is_publishers.then(|| match str::from_utf8(bytes) {
+        Ok(_) => NamedEncoding::UTF_8,
+        Err(_) => NamedEncoding::WINDOWS_1252,
+    })
 }
 
 fn list_error(error: TextError) -> ListError {

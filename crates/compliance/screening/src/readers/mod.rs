@@ -51,6 +51,7 @@ pub fn read_list_with_warnings(
         }
         let list = read_single_file(&text, &mut warnings).map_err(locate)?;
         if files.len() == 1 {
+            warnings.extend(encoding.and_then(|_| spelling_check(&list)));
             return Ok((list, warnings));
         }
         return Err(locate(ListError::FileSet(format!(
@@ -59,6 +60,17 @@ pub fn read_list_with_warnings(
         ))));
     }
     Ok((ofac_files.finish(&mut warnings)?, warnings))
+}
+
+/// Any code page decodes any file, so only a person can see that the wrong one was named.
+fn spelling_check(list: &List) -> Option<String> {
+    const NAMES_MAX: usize = 5;
+    let names = list.entries.iter().flat_map(|entry| &entry.names);
+    let affected = names.filter(|name| !name.text.is_ascii()).take(NAMES_MAX);
+    let shown = Vec::from_iter(affected.map(|name| quoted(&name.text))).join(", ");
+    (!shown.is_empty()).then(|| {
+        format!("if these names are misspelled, import the file again with another encoding: {shown}")
+    })
 }
 
 fn is_xml(text: &str) -> bool {

@@ -4,8 +4,9 @@
 
 use crate::LocalCluster;
 use rollout::ClusterError;
-use std::fs::DirBuilder;
-use std::os::unix::fs::{DirBuilderExt, symlink};
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::{DirBuilderExt, lchown, symlink};
+use std::path::Path;
 use topology::{DEFAULT_KEY_STORE, host};
 
 /// Creates the store and its links, unless the topology names another store. The key files must be installed.
@@ -15,15 +16,41 @@ pub(crate) fn create_default(cluster: &LocalCluster) -> Result<(), ClusterError>
         return Ok(());
     }
     let store = cluster.directory().join(DEFAULT_KEY_STORE);
-    let created = DirBuilder::new().mode(0o700).recursive(true).create(&store);
-    created.map_err(|e| ClusterError::io("create", &store, e))?;
-    host::set_owner(&store, &host::lookup_user(topology.node_user().as_str())?)?;
+    if !store.exists() {
+        create(&store, &cluster.secrets_dir().join(DEFAULT_KEY_STORE))
+            .map_err(|e| ClusterError::io("create", &store, e))?;
+    }
+    let owner = host::lookup_user(topology.node_user().as_str())?;
+    let objects = fs::read_dir(&store).map_err(|e| ClusterError::io("read", &store, e))?;
+    for path in objects.flatten().map(|it| it.path()).chain([store.clone()]) {
+        // The nodes' user can write here, so a link must not be followed.
+        lchown(&path, Some(owner.id), Some(owner.group_id))
+            .map_err(|e| ClusterError::io("change the owner of", &path, e))?;
+    }
     let configs = topology.hosts.iter().map(|host| host.directories.config.clone());
-    for directory in configs.chain([cluster.secrets_dir()]) {
-        let link = directory.join(DEFAULT_KEY_STORE);
-        if directory.exists() && !link.is_symlink() {
-            symlink(&store, &link).map_err(|e| ClusterError::io("create", &link, e))?;
+    configs
+        .chain([cluster.secrets_dir()])
+        .filter(|directory| directory.exists())
+        .try_for_each(|directory| link(&directory.join(DEFAULT_KEY_STORE), &store))
+}
+
+/// Starts with the keys in `unpacked`, which the secrets of a recovery bundle have.
+fn create(store: &Path, unpacked: &Path) -> std::io::Result<()> {
+    let partial = store.with_extension("part");
+    DirBuilder::new().mode(0o700).recursive(true).create(&partial)?;
+    if unpacked.exists() {
+        for object in fs::read_dir(unpacked)? {
+            let object = object?;
+            fs::copy(object.path(), partial.join(object.file_name()))?;
         }
     }
-    Ok(())
+    fs::rename(partial, store)
+}
+
+fn link(path: &Path, store: &Path) -> Result<(), ClusterError> {
+    if fs::read_link(path).is_ok_and(|target| target == store) {
+        return Ok(());
+    }
+    _ = fs::remove_file(path);
+    symlink(store, path).map_err(|e| ClusterError::io("create", path, e))
 }

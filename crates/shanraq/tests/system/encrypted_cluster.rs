@@ -251,7 +251,15 @@ fn an_encrypted_cluster_rejects_plaintext_survives_failover_and_is_rebuilt_from_
     ]);
     let balance: Value = serde_json::from_str(&cluster.retry_until_done(&mut get_account)).unwrap();
     assert_eq!(balance[0]["credits_posted"], "20");
+    let run = |cluster: &Cluster, line: &str| {
+        let mut command = cluster.command(&Vec::from_iter(line.split(' ')));
+        cluster.retry_until_done(command.args(["--address", &cluster.client_url()]))
+    };
+    run(&cluster, "account describe 2 --name Aida");
+    let privacy: Value = serde_json::from_str(&run(&cluster, "privacy status --json")).unwrap();
+    assert_eq!(privacy["enabled"], true, "{privacy}");
     rebuilding::rebuild(&mut cluster, &archive, &["1", "2", "3", "4"], pay);
+    assert!(run(&cluster, "account names 2").contains("Aida"));
     assert_key_recovery_works_on_every_node(&cluster);
     // Monitoring must not depend on the keys that the recovery ended.
     cluster.wait_until_all_targets_are_scraped();

@@ -215,6 +215,15 @@ pub fn unpack(args: &UnpackArgs, store_args: &StoreArgs, json: bool) -> Result<(
         FileSystem.create_directory(path.parent().unwrap_or(&args.out))?;
         FileSystem.replace(&path, bytes)?;
     }
+    // A cluster is restored with the key file among its secrets, and looks for the account keys beside that one.
+    let (secrets, account_keys) = (
+        args.out.join("files/secrets"),
+        args.out.join(topology::DEFAULT_KEY_STORE),
+    );
+    if secrets.join(topology::KEYS_FILE).exists() && account_keys.exists() {
+        let target = std::path::Path::new("../..").join(topology::DEFAULT_KEY_STORE);
+        std::os::unix::fs::symlink(target, secrets.join(topology::DEFAULT_KEY_STORE))?;
+    }
     record_in_archive(
         OfflineCommand::UnpackBundle,
         &read_keys(&args.out.join(KEY_FILE_NAME))?,

@@ -505,7 +505,8 @@ impl Config {
             true => ApiCallers::Clients,
         };
         api::ApiConfig {
-            enables_privacy: (self.is_self_contained() || self.cluster.is_some() && self.privacy.is_some())
+            enables_privacy: (self.is_self_contained()
+                || self.cluster.is_some() && (self.privacy.is_some() || self.default_key_store().exists()))
                 && self.shard_number() == 0
                 && !crate::shard_copy::is_test_restore(self),
             enables_audit: self.access.enable_audit && self.shard_number() == 0,

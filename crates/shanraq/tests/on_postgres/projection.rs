@@ -28,8 +28,7 @@ pub fn write_projection_config(fixture: &Fixture) {
         .map(|it| it.name.clone())
         .collect();
     let connection_settings = format!(
-        "hosts = [\"127.0.0.1:{port}\"]\ndatabase = {DATABASE:?}\nuser = \"test_projection\"\npassword_file = {:?}\n\
-         connect_timeout_ms = 30000\n",
+        "hosts = [\"127.0.0.1:{port}\"]\ndatabase = {DATABASE:?}\nuser = \"test_projection\"\npassword_file = {:?}\n",
         fixture.path("password")
     );
     let config = format!(

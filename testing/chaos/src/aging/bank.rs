@@ -225,7 +225,7 @@ impl Bank {
     pub fn restore(&self, options: &str) -> Running {
         let started = Instant::now();
         let output = self.environment.run_offline(&format!(
-            "restore --test --from file://{} --key-file data/keys --to restored {options}",
+            "restore --test --from file://{} --key-file data/keys --key-store key-store --to restored {options}",
             self.path("archive").display()
         ));
         assert_eq!(output.code, 0, "{output:#?}");

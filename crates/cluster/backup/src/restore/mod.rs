@@ -260,10 +260,12 @@ impl RestoreOptions<'_> {
             RestorePoint::Block(height) => format!(" --height {}", height.0),
             RestorePoint::Transfer(id) => format!(" --after-transfer {}", id.0),
         };
+        // Without them, the replay would impose the restrictions that the restore has left out.
+        let left_out = String::from_iter(self.leave_out.iter().map(|name| format!(" --leave-out {name}")));
         let timeline = first.timeline();
         format!(
             "note: to write the replay list, add the options for your archive and key store to \
-             `shanraq backup restore --from {} --ledger {} --timeline {}{target} --key-file KEYS --discarded FILE`",
+             `shanraq backup restore --from {} --ledger {} --timeline {}{target}{left_out} --key-file KEYS --discarded FILE`",
             self.from, timeline.ledger, timeline.name
         )
     }

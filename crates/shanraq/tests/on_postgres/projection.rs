@@ -49,12 +49,17 @@ pub fn projection_command(fixture: &Fixture, args: &[&str]) -> Command {
     command
 }
 
+/// A login can outlast its two seconds on a busy machine, and the command then says to try again.
+fn run_connected(fixture: &Fixture, args: &[&str]) -> String {
+    let attempts = (0..5).map(|_| projection_command(fixture, args).output().unwrap());
+    let mut connected = attempts.filter(|it| !String::from_utf8_lossy(&it.stderr).contains("PRJ-0013"));
+    let output = connected.next().expect("PostgreSQL responds");
+    assert!(output.status.success(), "{output:?}");
+    stdout(&output)
+}
+
 fn status(fixture: &Fixture) -> Value {
-    serde_json::from_str(&stdout(&run_checked(&mut projection_command(
-        fixture,
-        &["status", "--json"],
-    ))))
-    .unwrap()
+    serde_json::from_str(&run_connected(fixture, &["status", "--json"])).unwrap()
 }
 
 #[test]
@@ -104,7 +109,7 @@ fn the_tables_follow_a_node_across_kills_and_can_be_rebuilt() {
         .output()
         .unwrap();
     assert!(String::from_utf8_lossy(&refused.stderr).contains("--yes"));
-    let _ = run_checked(&mut projection_command(&fixture, &["rebuild", "--yes"]));
+    run_connected(&fixture, &["rebuild", "--yes"]);
     // The last block may still have been waiting for a standby when the rebuild finished; `run` picks it up.
     let running = KillOnDrop(projection_command(&fixture, &["run"]).spawn().unwrap());
     let count_query = "select transfers from ledger.position";

@@ -107,7 +107,12 @@ impl Bank {
             fs::create_dir(directory.join("data")).expect("the directory is created");
             let key_file = directory.join("data/keys");
             let journal = database.map(|it| it.settings(directory)).unwrap_or_default();
-            format!("[log]\nlevel = 'error'\n[node]\nkey_file = {key_file:?}\n{node_settings}{journal}")
+            // A journal in PostgreSQL has no default key store.
+            let key_store = directory.join("key-store");
+            format!(
+                "[log]\nlevel = 'error'\n[privacy]\nkey_store = {key_store:?}\n\
+                 [node]\nkey_file = {key_file:?}\n{node_settings}{journal}"
+            )
         });
         let limit =
             json!({ "owner": { "ledger": 1, "every": "account" }, "daily_amount": u64::MAX.to_string() });

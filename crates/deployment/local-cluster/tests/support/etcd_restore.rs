@@ -1,7 +1,7 @@
 //! Restores an etcd snapshot that names a primary which has since missed a commit.
 
 use super::running::RunningCluster;
-use local_cluster::SupervisedHosts;
+use local_cluster::{ControlAction, SupervisedHosts};
 use rollout::{ClusterError, HostManager};
 use std::process::Command;
 use topology::{Host, HostName, ProcessKind};
@@ -121,14 +121,12 @@ pub fn elects_a_primary_despite_an_abandoned_timeline(running: &RunningCluster) 
     let query = |host: &HostName, sql| running.query(host, topology.ports.postgres, "shanraq_writer", sql);
     let standbys = || topology.hosts.iter().filter(|it| it.name != former);
     let hosts = SupervisedHosts(running.cluster.directory().to_owned());
-    standbys().for_each(|host| hosts.stop(host, ProcessKind::Patroni).unwrap());
+    standbys().for_each(|host| running.control(ControlAction::Freeze, &format!("{}/postgres", host.name)));
     let unreplicated =
-        "set synchronous_commit = local; select pg_logical_emit_message(true, '', repeat('x', 40000000))";
+        "set synchronous_commit = local; select pg_logical_emit_message(true, '', repeat('x', 20000000))";
     query(&former, unreplicated).unwrap();
-    hosts
-        .stop(topology.host(&former).unwrap(), ProcessKind::Patroni)
-        .unwrap();
-    standbys().for_each(|host| hosts.start(host, ProcessKind::Patroni).unwrap());
+    running.control(ControlAction::Kill, &former.0);
+    standbys().for_each(|host| running.control(ControlAction::Start, &format!("{}/postgres", host.name)));
     let successor = running.wait_for("a successor", |it| {
         it.primary.as_ref().is_some_and(|it| *it != former)
     });
@@ -139,6 +137,7 @@ pub fn elects_a_primary_despite_an_abandoned_timeline(running: &RunningCluster) 
     .unwrap();
 
     rollout::restore_etcd(topology, &secrets, &hosts, &snapshot, &mut |_| {}).unwrap();
+    running.control(ControlAction::Start, &former.0);
     let primary = running
         .wait_for("healthy with the former primary", |it| it.healthy)
         .primary;

@@ -107,7 +107,7 @@ impl Node {
             flags: account.flags,
         };
         // Handing a query to another thread costs more than this whole lookup.
-        if times == [TimestampNs::MAX] {
+        if matches!(times[..], [at] if at >= TimestampNs::MAX) {
             match self.up_to_date_history().await?.recent_balance(number) {
                 RecentBalance::Found(_, timestamp, balances) => {
                     return Ok(vec![balance_of(timestamp, balances)]);

@@ -112,7 +112,11 @@ impl Loss {
         }
         plan.carry_privacy(self, covered_until);
         plan.carry_access(self, covered_until)?;
-        if let Some(name) = plan.leave_out.difference(&plan.left_out).next() {
+        // The command that writes the replay list repeats the names of the restore, whose timeline has left them out already.
+        let gaps = self.tails.iter().flat_map(|it| &it.gaps);
+        let settled: BTreeSet<&String> = gaps.flat_map(|(gap, _)| &gap.left_out).collect();
+        let mut unmatched = plan.leave_out.difference(&plan.left_out);
+        if let Some(name) = unmatched.find(|name| !settled.contains(name)) {
             let names: Vec<&str> = plan.kept.iter().take(20).map(String::as_str).collect();
             bail!(
                 "--leave-out: {name:?} is no restriction of the lost history that can be left out; the first are {names:?}"

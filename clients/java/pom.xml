@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>shanraq</groupId>
   <artifactId>shanraq-client</artifactId>
-  <version>0.1.0</version>
+  <version>0.6.0</version>
   <name>Shanraq client</name>
   <description>Client library for the Shanraq ledger.</description>
   <licenses>

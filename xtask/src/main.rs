@@ -40,7 +40,7 @@ struct Cli {
     #[command(subcommand)]
     task: Task,
     /// Test, measure or package this `shanraq` wherever one would be built.
-    #[arg(long, global = true, alias = "program", value_name = "FILE", value_parser = binary::parse_path)]
+    #[arg(long, global = true, value_name = "FILE", value_parser = binary::parse_path)]
     binary: Option<PathBuf>,
 }
 

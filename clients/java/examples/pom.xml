@@ -3,13 +3,13 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>shanraq</groupId>
   <artifactId>shanraq-examples</artifactId>
-  <version>0.1.0</version>
+  <version>0.6.0</version>
 
   <dependencies>
     <dependency>
       <groupId>shanraq</groupId>
       <artifactId>shanraq-client</artifactId>
-      <version>0.1.0</version>
+      <version>0.6.0</version>
     </dependency>
   </dependencies>
 

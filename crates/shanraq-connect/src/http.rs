@@ -416,10 +416,6 @@ impl Resolver for IpAwareResolver {
     }
 }
 
-// Released names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{HttpRequest as Question, HttpResponse as Answer, send as ask, send_through as ask_through};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -24,7 +24,6 @@ mod outbound;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 mod proxy;
-mod released;
 mod secret;
 pub mod tls;
 mod token;

@@ -112,7 +112,3 @@ pub const RENEWALS_SINCE: u32 = 10;
 
 /// The maximum number of events in one request.
 pub const EVENTS_PER_REQUEST_MAX: usize = 8_190;
-
-// Released names, kept for compatibility.
-#[doc(hidden)]
-pub use EncryptedMetadata as Sealed;

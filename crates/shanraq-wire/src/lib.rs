@@ -93,10 +93,6 @@ pub mod members {
     tonic::include_proto!("shanraq.members.v1");
 }
 
-// Released names, kept for compatibility.
-#[doc(hidden)]
-pub use RESPONSE_BYTES_MAX as ANSWER_BYTES_MAX;
-
 #[cfg(test)]
 mod tests {
     use super::*;

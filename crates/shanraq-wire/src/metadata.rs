@@ -7,6 +7,7 @@
 mod decoding;
 
 pub use decoding::{check_readable, is_readable_compact, normalized, repaired, try_repair};
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
@@ -24,8 +25,15 @@ pub fn compact(text: &str) -> Result<String, &'static str> {
     if text.len() > 16 * METADATA_BYTES_MAX {
         return Err("must be at most 4096 bytes of JSON");
     }
-    let raw: &RawValue = serde_json::from_str(text).map_err(|_| "must be valid JSON")?;
-    compact_valid(raw.get())
+    compact_valid(check_syntax(text).map_err(|_| "must be valid JSON")?)
+}
+
+/// Returns a JSON text without the whitespace around it. Unlike a [`RawValue`], it may hold any key.
+///
+/// # Errors
+/// The first syntax error.
+pub fn check_syntax(text: &str) -> serde_json::Result<&str> {
+    serde_json::from_str(text).map(|IgnoredAny| text.trim_ascii())
 }
 
 /// [`compact`] for text that is known to be valid JSON.

@@ -18,9 +18,8 @@ pub use process::process_start_time;
 
 use std::fmt::{Display, Write};
 
-/// The product's release number, as in CHANGELOG.md. The crates keep their own version, so that programs that
-/// depend on them still resolve.
-pub const RELEASE: &str = "0.6.0";
+/// The product's release number, as in CHANGELOG.md.
+pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 /// The content type of an [`Exposition`].
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";

@@ -186,7 +186,6 @@ pub struct TlsArgs {
     /// CA bundle (PEM) to trust for https://HOST:PORT addresses. Default: the system trust store.
     #[arg(
         long,
-        alias = "authorities",
         global = true,
         env = "SHANRAQ_CA_FILE",
         value_name = "FILE"

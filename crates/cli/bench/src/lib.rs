@@ -76,7 +76,7 @@ pub struct BenchArgs {
     #[arg(long, value_enum, default_value_t = TlsMode::Off, conflicts_with = "address")]
     pub tls: TlsMode,
     /// Whether the benchmark's server is monitored. By default, it runs like a manually started server.
-    #[arg(long, alias = "watching", value_enum, conflicts_with_all = ["address", "config", "tls"])]
+    #[arg(long, value_enum, conflicts_with_all = ["address", "config", "tls"])]
     pub monitoring: Option<MonitoringMode>,
     /// Whether the accounts have limits. By default, they have none.
     #[arg(long, value_enum, conflicts_with = "address")]

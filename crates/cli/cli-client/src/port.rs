@@ -24,8 +24,6 @@ pub struct GrpcPort {
     page_tokens: Vec<String>,
     /// Set while an import runs.
     import_lock: Option<ImportLock>,
-    /// Cleared when the node rejects a batch of queries, as earlier releases do.
-    batches_queries: bool,
     /// Cleared when the facts of a statement's payments cannot be read.
     reads_facts: bool,
 }
@@ -37,7 +35,6 @@ impl GrpcPort {
             remote,
             page_tokens: Vec::new(),
             import_lock: None,
-            batches_queries: true,
             reads_facts: true,
         }
     }
@@ -63,9 +60,6 @@ impl GrpcPort {
         values: &[u128],
         visit: &mut dyn FnMut(payments::StoredTransfer),
     ) -> Result<usize, PortError> {
-        if !self.batches_queries {
-            return Ok(0);
-        }
         let name = match key {
             HistoryKey::Debtor => "debtor",
             HistoryKey::PaymentReference => "user_data_128",
@@ -90,19 +84,10 @@ impl GrpcPort {
                 .insert(wire::FOR_EACH, entry.parse().expect("the entry is ASCII"));
             client.query_transfers(request).await
         });
-        let is_unsupported = |failed: &CallFailed| failed.status == tonic::Code::InvalidArgument;
-        let page = match page {
-            Err(error) if error.downcast_ref::<CallFailed>().is_some_and(is_unsupported) => {
-                self.batches_queries = false;
-                return Ok(0);
-            }
-            page => page.map_err(port_error)?,
-        };
+        let page = page.map_err(port_error)?;
         let answered = page.next_page.parse::<usize>().ok();
-        let Some(answered) = answered.filter(|count| *count <= values.len()) else {
-            self.batches_queries = false;
-            return Ok(0);
-        };
+        let answered = answered.filter(|count| *count <= values.len());
+        let answered = answered.ok_or_else(|| port_error(anyhow::anyhow!("the node did not answer a batch of queries")))?;
         for stored in page.transfers.into_iter().filter(|stored| !stored.expired) {
             visit(stored_transfer_from_wire(stored)?);
         }

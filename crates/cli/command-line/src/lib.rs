@@ -5,16 +5,14 @@
 //!
 //! # File map
 //!
-//! - Each command has a file in `commands/`, and joins a group in `groups.rs`.
+//! - Each command has a file in `commands/`, and is a variant of its group's `Action` there.
 //! - Help: `help.rs`. Hints for mistakes: `usage.rs`. Output formats: `output.rs`. Prompts: `terminal.rs`.
-//! - Time arguments: `time_arg.rs`. Former names of environment variables: `aliases.rs`.
+//! - Time arguments: `time_arg.rs`.
 
 #[macro_use]
 extern crate logs;
 
-mod aliases;
 mod commands;
-mod groups;
 mod help;
 mod output;
 mod paths;
@@ -50,69 +48,34 @@ enum Command {
     Account(commands::account::AccountArgs),
     Transfer(commands::transfer::TransferArgs),
     Ledger(commands::ledger::LedgerArgs),
-    Import(commands::import::ImportArgs),
     PaymentFile(commands::payment_file::PaymentFileArgs),
-    Statement(commands::statement::StatementArgs),
     Report(commands::report::ReportArgs),
-    TrialBalance(commands::trial_balance::TrialBalanceArgs),
-    Export(commands::export::ExportArgs),
-    Logs(commands::logs::LogsArgs),
-    Slo(commands::slo::SloArgs),
-    Capacity(commands::capacity::CapacityArgs),
-    Incident(commands::incident::IncidentArgs),
-    Autoscale(commands::autoscale::AutoscaleArgs),
-    Probe(commands::probe::ProbeArgs),
-    Activity(commands::activity::ActivityArgs),
-    Health(commands::health::HealthArgs),
-    CheckUpgrade(commands::check_upgrade::CheckUpgradeArgs),
-    ConfirmClock(commands::confirm_clock::ConfirmClockArgs),
-    Doctor(commands::doctor::DoctorArgs),
-    Verify(commands::verify::VerifyArgs),
-    Inspect(commands::inspect::InspectArgs),
-    Journal(commands::journal::JournalArgs),
-    Migrate(commands::migrate::MigrateArgs),
     Backup(commands::backup::BackupArgs),
-    Restore(Box<commands::restore::RestoreArgs>),
-    Drill(commands::drill::DrillArgs),
-    Projection(commands::projection::ProjectionArgs),
-    Parquet(commands::parquet::ParquetArgs),
-    Profile(commands::profile::ProfileArgs),
-    Bench(bench::BenchArgs),
-    Config(commands::config::ConfigArgs),
-    Completion(commands::completion::CompletionArgs),
-    Man(commands::man::ManArgs),
     Cluster(commands::cluster::ClusterArgs),
-    Region(commands::region::RegionArgs),
     Access(commands::access::AccessArgs),
-    User(commands::user::UserArgs),
-    Role(commands::user::RoleArgs),
-    Key(commands::key::KeyArgs),
-    Keys(commands::keys::KeysArgs),
     Login(commands::login::LoginArgs),
     Logout(commands::logout::LogoutArgs),
-    Session(commands::session::SessionArgs),
-    Issuer(commands::issuer::IssuerArgs),
     Audit(commands::audit::AuditArgs),
     Approval(commands::approval::ApprovalArgs),
-    Case(commands::case::CaseArgs),
     Compliance(commands::compliance::ComplianceArgs),
-    Screening(commands::screening::ScreeningArgs),
-    Customer(commands::customer::CustomerArgs),
-    Limit(commands::limit::LimitArgs),
-    Shard(commands::shard::ShardArgs),
     Webhook(commands::webhook::WebhookArgs),
-    Aml(commands::aml::AmlArgs),
-    Reconcile(commands::reconcile::ReconcileArgs),
-    Period(commands::period::PeriodArgs),
-    TimeZone(commands::time_zone::TimeZoneArgs),
     Privacy(commands::privacy::PrivacyArgs),
-    Person(commands::person::PersonArgs),
     #[command(subcommand)]
     Cards(card_vault::Command),
-    Policy(commands::policy::PolicyArgs),
+    /// Check and maintain a node: its configuration, data keys, journal and SQL tables.
+    #[command(subcommand)]
+    Node(commands::node::Action),
+    /// Show activity, logs, incidents, service levels and capacity.
+    #[command(subcommand)]
+    Monitor(commands::monitor::Action),
+    /// Run benchmarks, and generate shell completions and manual pages.
+    #[command(subcommand)]
+    Tools(commands::tools::Action),
+    // Only Patroni runs these two.
+    #[command(hide = true)]
     Fence(commands::fence::FenceArgs),
+    #[command(hide = true)]
     Rewind(commands::rewind::RewindArgs),
-    Pki(commands::pki::PkiArgs),
 }
 
 /// The exit code that a shell reports for a process killed by SIGPIPE.
@@ -133,7 +96,7 @@ fn exit_quietly_on_broken_pipe() {
 /// The command-line definition, with the settings that apply to all commands.
 fn command_line() -> clap::Command {
     let command = help::with_option_headings(paths::with_path_expansion(Cli::command()));
-    help::with_sections(groups::with_groups(aliases::with_legacy_variables(command)))
+    help::with_sections(command)
 }
 
 fn try_parse(
@@ -142,7 +105,7 @@ fn try_parse(
 ) -> Result<Command, clap::Error> {
     let matches = definition.try_get_matches_from_mut(words)?;
     usage::warn_about_minor_units(&matches);
-    Cli::from_arg_matches(groups::without_group(&matches)).map(|cli| cli.command)
+    Cli::from_arg_matches(&matches).map(|cli| cli.command)
 }
 
 /// Parses the command line, and exits the process if it is invalid.
@@ -179,71 +142,24 @@ pub fn run(commit: &str) -> ExitCode {
         Command::Account(args) => commands::account::run(&args),
         Command::Transfer(args) => commands::transfer::run(&args),
         Command::Ledger(args) => commands::ledger::run(&args),
-        Command::Import(args) => commands::import::run(&args),
         Command::PaymentFile(args) => commands::payment_file::run(&args),
-        Command::Statement(args) => commands::statement::run(&args).map(|()| true),
         Command::Report(args) => commands::report::run(&args),
-        Command::TrialBalance(args) => commands::trial_balance::run(&args),
-        Command::Export(args) => commands::export::run(&args).map(|()| true),
-        Command::Logs(args) => commands::logs::run(&args),
-        Command::Slo(args) => commands::slo::run(&args),
-        Command::Capacity(args) => commands::capacity::run(&args),
-        Command::Incident(args) => commands::incident::run(&args).map(|()| true),
-        Command::Autoscale(args) => commands::autoscale::run(&args).map(|()| true),
-        Command::Probe(args) => commands::probe::run(&args).map(|()| true),
-        Command::Activity(args) => commands::activity::run(&args).map(|()| true),
-        Command::Health(args) => commands::health::run(&args),
-        Command::CheckUpgrade(args) => commands::check_upgrade::run(&args),
-        Command::ConfirmClock(args) => commands::confirm_clock::run(&args).map(|()| true),
-        Command::Doctor(args) => commands::doctor::run(&args),
-        Command::Verify(args) => commands::verify::run(&args),
-        Command::Inspect(args) => commands::inspect::run(&args),
-        Command::Journal(args) => commands::journal::run(&args),
-        Command::Migrate(args) => commands::migrate::run(&args).map(|()| true),
         Command::Backup(args) => commands::backup::run(&args),
-        Command::Restore(args) => commands::restore::run(&args).map(|()| true),
-        Command::Drill(args) => commands::drill::run(&args),
-        Command::Parquet(args) => commands::parquet::run(&args),
-        Command::Projection(args) => commands::projection::run(&args),
-        Command::Profile(args) => commands::profile::run(&args).map(|()| true),
-        Command::Bench(args) => commands::bench::run(args),
-        Command::Config(args) => commands::config::run(&args).map(|()| true),
-        Command::Completion(args) => {
-            commands::completion::run(&args, &command_line());
-            Ok(true)
-        }
-        Command::Man(args) => commands::man::run(&args, command_line().version(version)).map(|()| true),
         Command::Cluster(args) => commands::cluster::run(&args),
-        Command::Region(args) => commands::region::run(&args),
         Command::Access(args) => commands::access::run(&args),
-        Command::User(args) => commands::user::run(&args),
-        Command::Role(args) => commands::user::run_roles(&args),
-        Command::Key(args) => commands::key::run(&args),
-        Command::Keys(args) => commands::keys::run(&args),
         Command::Login(args) => commands::login::run(&args),
         Command::Logout(args) => commands::logout::run(&args),
-        Command::Session(args) => commands::session::run(&args),
         Command::Audit(args) => commands::audit::run(&args),
         Command::Approval(args) => commands::approval::run(&args),
-        Command::Case(args) => commands::case::run(&args).map(|()| true),
         Command::Compliance(args) => commands::compliance::run(&args),
-        Command::Screening(args) => commands::screening::run(&args),
-        Command::Shard(args) => commands::shard::run(&args),
         Command::Webhook(args) => commands::webhook::run(&args),
-        Command::Customer(args) => commands::customer::run(&args).map(|()| true),
-        Command::Limit(args) => commands::limit::run(&args).map(|()| true),
-        Command::Aml(args) => commands::aml::run(&args).map(|()| true),
-        Command::Reconcile(args) => commands::reconcile::run(&args),
-        Command::Period(args) => commands::period::run(&args),
-        Command::TimeZone(args) => commands::time_zone::run(&args).map(|()| true),
         Command::Privacy(args) => commands::privacy::run(&args),
-        Command::Person(args) => commands::person::run(&args),
         Command::Cards(command) => card_vault::run(command).map(|()| true),
-        Command::Issuer(args) => commands::issuer::run(&args),
-        Command::Policy(args) => commands::policy::run(&args),
+        Command::Node(action) => commands::node::run(&action),
+        Command::Monitor(action) => commands::monitor::run(&action),
+        Command::Tools(action) => commands::tools::run(action, || command_line().version(version)),
         Command::Fence(args) => commands::fence::run(&args).map(|()| true),
         Command::Rewind(args) => commands::rewind::run(&args),
-        Command::Pki(args) => commands::pki::run(&args),
     };
     match result {
         Ok(true) => ExitCode::SUCCESS,
@@ -262,6 +178,21 @@ mod tests {
     #[test]
     fn the_command_line_definition_is_consistent() {
         command_line().debug_assert();
+    }
+
+    #[test]
+    fn the_options_of_a_group_reach_its_commands() {
+        let parse = |line: &str| format!("{:?}", Cli::parse_from(line.split(' ')).command);
+        for (group, options, command) in [
+            ("access", "--address A --json", "user list"),
+            ("account", "--currency EUR --address A", "statement 1"),
+            ("backup", "--json --region R", "restore --from A --to D --key-file K"),
+        ] {
+            assert_eq!(
+                parse(&format!("shanraq {group} {options} {command}")),
+                parse(&format!("shanraq {group} {command} {options}"))
+            );
+        }
     }
 
     #[test]

@@ -40,7 +40,7 @@ pub struct StoreArgs {
     #[arg(long, global = true)]
     no_checksums: bool,
     /// CA bundle (PEM) for verifying the store's certificate. Default: the system trust store.
-    #[arg(long, alias = "store-authorities", global = true)]
+    #[arg(long, global = true)]
     store_ca_file: Option<PathBuf>,
     /// Limit the average upload rate to this many bytes per second.
     #[arg(long, global = true)]

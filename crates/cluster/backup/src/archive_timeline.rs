@@ -14,7 +14,7 @@ pub struct TimelineArgs {
     ledger: Option<String>,
     /// The timeline to use, if the ledger has been restored before. `shanraq backup list` shows the
     /// timelines.
-    #[arg(long, alias = "line")]
+    #[arg(long)]
     timeline: Option<String>,
 }
 

@@ -360,7 +360,7 @@ impl TextReader<'_> {
         };
         match self.cipher.decrypt_text(encrypted).context("metadata")? {
             Ok(text) => match text.metadata {
-                Some(json) => Ok(Some(RawValue::from_string(String::from_utf8(json)?)?)),
+                Some(json) => Ok(Some(serde_json::from_slice(&wire::metadata::repaired(json))?)),
                 None => Ok(None),
             },
             Err(Withheld::KeyUnavailable) => {

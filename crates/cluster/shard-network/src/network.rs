@@ -120,7 +120,7 @@ impl ShardNetwork {
         self.gate.refuse();
         let mut refusal = self.refusal.lock().unwrap_or_else(PoisonError::into_inner);
         if refusal.replace(reason) != Some(reason) {
-            tracing::warn!(target: "api::service::shard_network", code = "NOD-0031", %reason, "this process may not write for its shard");
+            tracing::warn!(code = "NOD-0031", %reason, "this process may not write for its shard");
         }
     }
 

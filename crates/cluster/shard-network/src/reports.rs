@@ -114,7 +114,7 @@ impl LocalShard {
             Verdict::Refused(reason) => {
                 if network.writers().record_refusal(&node, reason, now) {
                     let (shard, address) = (node.shard, node.address.as_str());
-                    tracing::warn!(target: "api::service::shard_peer", code = "NOD-0031", shard, address, %reason, "a process is refused");
+                    tracing::warn!(code = "NOD-0031", shard, address, %reason, "a process is refused");
                 }
                 Some(ReportReply::Refused(reason))
             }

@@ -27,8 +27,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tower::ServiceExt as _;
 
-/// The released logger name.
-const LOGGER: &str = "api::server::acceptor";
 /// HTTP/2 flow control: a whole request of 8,190 transfers fits in a stream's window, and several fit in a
 /// connection's. A node with less than 16 GiB has smaller windows.
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
@@ -148,7 +146,7 @@ impl Acceptor {
             tokio::spawn(async move {
                 connections.fetch_add(1, Ordering::Relaxed);
                 if let Err(error) = serving.await {
-                    tracing::debug!(target: LOGGER, error, %client, "connection closed with an error");
+                    tracing::debug!(error, %client, "connection closed with an error");
                 }
                 connections.fetch_sub(1, Ordering::Relaxed);
                 drop(slot);
@@ -254,7 +252,7 @@ async fn accept(listener: &TcpListener) -> std::io::Result<(TcpStream, SocketAdd
         match listener.accept().await {
             Ok((stream, peer)) => {
                 if let Err(error) = configure_socket(&stream) {
-                    tracing::debug!(target: LOGGER, %error, "connection closed while it was being accepted");
+                    tracing::debug!(%error, "connection closed while it was being accepted");
                     continue;
                 }
                 return Ok((stream, peer));
@@ -264,7 +262,7 @@ async fn accept(listener: &TcpListener) -> std::io::Result<(TcpStream, SocketAdd
                 ErrorKind::InvalidInput | ErrorKind::NotConnected => return Err(error),
                 // Most likely out of file descriptors. Closing connections will free some.
                 _ => {
-                    tracing::warn!(target: LOGGER, %error, "failed to accept a connection; retrying");
+                    tracing::warn!(%error, "failed to accept a connection; retrying");
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             },

@@ -24,7 +24,7 @@ pub struct LogStoreArgs {
     #[arg(long, value_name = "FILE")]
     pub credentials_file: Option<PathBuf>,
     /// CA bundle (PEM) for the store's certificate. Default: the system trust store.
-    #[arg(long, alias = "authorities", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
     /// Reach the store through this HTTP proxy: `http://host:port`.
     #[arg(long, value_name = "URL")]

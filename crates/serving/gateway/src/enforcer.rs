@@ -277,7 +277,7 @@ impl Enforcer {
             body: RequestBody::ActivateRules(version),
             deadline: None,
         })?);
-        tracing::warn!(target: "auth::gateway",
+        tracing::warn!(
             version,
             "activating a newer rules version automatically; this prevents a rollback to a release without it"
         );

@@ -222,7 +222,7 @@ impl Enforcer {
         }
         let opened = Box::pin(self.open_cases(request, transfers, is_refund)).await;
         opened.map_err(|error| {
-            tracing::warn!(target: "auth::compliance_work",
+            tracing::warn!(
                 ?error,
                 "cannot record the sanctions hits of a request that needs approval"
             );

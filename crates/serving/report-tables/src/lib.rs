@@ -294,11 +294,7 @@ impl Layout<'_> {
                 .map(|key| format!("[{}] ", self.label(key))),
         );
         let mut cells = vec![
-            Cell::Date(match entry.accounting_date.as_str() {
-                // An earlier release sends only the time.
-                "" => time_in_zone(entry.accounting_time, &self.report.time_zone, "%F"),
-                day => day.to_owned(),
-            }),
+            Cell::Date(entry.accounting_date.clone()),
             Cell::Text(marks + &entry.description),
             party(&entry.debit),
             party(&entry.credit),

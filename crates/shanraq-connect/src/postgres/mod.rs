@@ -121,10 +121,6 @@ pub async fn answers(address: &Address, time_limit: Duration) -> bool {
     matches!(timeout(time_limit, probe).await, Ok(Some(_)))
 }
 
-// Released names, kept for compatibility.
-#[doc(hidden)]
-pub use TargetSession as Wanted;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -103,10 +103,6 @@ impl Tls {
     }
 }
 
-// Released names, kept for compatibility.
-#[doc(hidden)]
-pub use ClientAuthPolicy as Visitors;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -81,7 +81,7 @@ pub fn try_repair(json: &[u8]) -> Option<Cow<'_, [u8]>> {
 fn defects(json: &[u8]) -> Option<Vec<Defect>> {
     let text = std::str::from_utf8(json).ok()?;
     if !text.is_empty() {
-        serde_json::from_str::<&RawValue>(text).ok()?;
+        super::check_syntax(text).ok()?;
     }
     let (mut found, mut depth, mut end) = (Vec::new(), 0usize, 0usize);
     while let Some(byte) = json.get(end) {

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 use storage::{FileSystem, KeyRing};
 
-/// Enable authentication, recover access after losing a key, or review who may do what.
+/// Enable authentication, and manage users, API keys, single sign-on and policies.
 #[derive(Debug, Args)]
 pub struct AccessArgs {
     #[command(flatten)]
@@ -31,6 +31,12 @@ enum Action {
     Show,
     /// List every user's roles, permissions, credentials and last activity, with conflicts of duties.
     Review,
+    User(super::user::UserArgs),
+    Role(super::user::RoleArgs),
+    Key(super::key::KeyArgs),
+    Session(super::session::SessionArgs),
+    Issuer(super::issuer::IssuerArgs),
+    Policy(super::policy::PolicyArgs),
 }
 
 #[derive(Debug, Args)]
@@ -57,7 +63,7 @@ struct RecoverArgs {
     #[arg(long, default_value = "admin")]
     name: String,
     /// Immediately revoke all of the user's other keys and sessions.
-    #[arg(long, alias = "end-others")]
+    #[arg(long)]
     revoke_others: bool,
     /// Also turn two-person approval off, because no approver can log in any more.
     #[arg(long)]
@@ -70,6 +76,12 @@ struct RecoverArgs {
 /// Runs the command.
 pub fn run(args: &AccessArgs) -> Result<bool> {
     match &args.action {
+        Action::User(args) => super::user::run(args),
+        Action::Role(args) => super::user::run_roles(args),
+        Action::Key(args) => super::key::run(args),
+        Action::Session(args) => super::session::run(args),
+        Action::Issuer(args) => super::issuer::run(args),
+        Action::Policy(args) => super::policy::run(args),
         Action::Init(init) => enable_authentication(&connect_for_proof(&args.remote)?, init, &args.remote),
         Action::Recover(options) => recover(&connect_for_proof(&args.remote)?, options, &args.remote),
         Action::Review => {

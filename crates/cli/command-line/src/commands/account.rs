@@ -21,7 +21,7 @@ use ledger::{Account, AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, Led
 use serde_json::json;
 use wire::{convert, v1 as proto};
 
-/// Create, name, find and freeze accounts, and show their transfers, holds and balances.
+/// Create, find and freeze accounts, and show their balances and statements.
 #[derive(Debug, Args)]
 pub struct AccountArgs {
     #[command(flatten)]
@@ -113,7 +113,7 @@ enum Action {
         id: AccountArg,
     },
     /// Show an account's balance at evenly spaced times.
-    #[command(name = "balance-history", alias = "balances")]
+    #[command(name = "balance-history")]
     Balances {
         /// Account id or IBAN.
         /// Digits alone are always an id; write :2 for the account number 2.
@@ -168,6 +168,7 @@ enum Action {
         #[arg(long)]
         at: Option<String>,
     },
+    Statement(super::statement::StatementArgs),
 }
 
 /// The amount of a flag, in the minor units of an account's ledger.
@@ -192,6 +193,7 @@ pub fn run(args: &AccountArgs) -> Result<bool> {
     let books = || BooksClient::new(&args.remote);
     let id_of = |account: &AccountArg| account.id(&args.remote, args.currency.as_deref());
     match &args.action {
+        Action::Statement(args) => super::statement::run(args).map(|()| true),
         Action::Freeze(it) => it.run(&args.remote, id_of(&it.common.id)?).map(|()| true),
         Action::Unfreeze(it) => it.run(&args.remote, id_of(&it.common.id)?).map(|()| true),
         Action::Frozen => super::freeze::list(&args.remote).map(|()| true),

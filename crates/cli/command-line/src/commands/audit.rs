@@ -73,7 +73,7 @@ enum Action {
     /// Write the whole history to a directory, for an auditor.
     Export {
         /// A new or empty directory.
-        #[arg(long = "out", alias = "to", value_name = "DIRECTORY")]
+        #[arg(long = "out", value_name = "DIRECTORY")]
         to: PathBuf,
     },
     /// Write the proof that a transfer is in the log. It shows up to 127 other transfers, so it is for auditors.

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use storage::KeyRing;
 use storage::hex;
 
-/// Inspect and maintain the archive from which `shanraq backup restore` restores a ledger.
+/// Maintain a ledger's archive, and restore from it.
 ///
 /// `[archive]` in a node's configuration keeps it up to date. An archive is `file:///path` or `s3://bucket/path`.
 #[derive(Debug, Args)]
@@ -75,7 +75,6 @@ enum Action {
     ///
     /// Store the key offline, or split it into shares, one line per person. Anyone with the key and read
     /// access to the archive can decrypt the ledger.
-    #[command(alias = "keep")]
     Bundle(CreateBundleArgs),
     /// Extract a recovery bundle with its recovery key.
     Unpack(UnpackArgs),
@@ -92,11 +91,13 @@ enum Action {
         #[command(flatten)]
         line: TimelineArgs,
     },
+    Restore(Box<super::restore::RestoreArgs>),
 }
 
 /// Runs the command. Returns false if verification found a problem.
 pub fn run(args: &BackupArgs) -> Result<bool> {
     match &args.action {
+        Action::Restore(args) => super::restore::run(args).map(|()| true),
         Action::Create { dir, key_file, to } => {
             let key_file = key_file
                 .clone()

@@ -19,7 +19,6 @@ pub enum BaseBackupAction {
     /// List base backups. A restore or a new node starts from one instead of replaying all earlier blocks.
     ///
     /// The writer creates one every day.
-    #[command(alias = "points")]
     BaseBackups(ArchivedLedgerArgs),
     /// Name the newest base backup, or the one at --height. A named backup is retained until its name is
     /// removed.

@@ -36,13 +36,13 @@ pub struct CreateBundleArgs {
     #[arg(long)]
     key_file: PathBuf,
     /// A directory whose files are included, such as the one with `cluster.toml` and `secrets/`. Symbolic links are followed.
-    #[arg(long, alias = "with")]
+    #[arg(long)]
     include: Option<PathBuf>,
     /// Number of shares to split the recovery key into, one per person.
-    #[arg(long, alias = "people", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=99))]
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=99))]
     shares: u8,
     /// Number of shares required to decrypt the bundle. Default: all.
-    #[arg(long, alias = "needed", value_parser = clap::value_parser!(u8).range(1..=99))]
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=99))]
     threshold: Option<u8>,
 }
 

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use topology::{Host, HostBundle, HostName, Machine, Secrets, TlsMode, Topology};
 
-/// Deploy, operate and fault-test a cluster (PostgreSQL with Patroni, etcd, HAProxy, PgBouncer).
+/// Deploy and operate a cluster, with its shards, regions and certificates.
 #[derive(Debug, Args)]
 pub struct ClusterArgs {
     #[command(subcommand)]
@@ -44,7 +44,6 @@ enum Action {
     },
     Preflight(super::preflight::ClusterPreflightArgs),
     Install(InstallArgs),
-    #[command(alias = "keep")]
     Bundle(ClusterBundleArgs),
     Restore(ClusterRestoreArgs),
     RestoreEtcd(RestoreEtcdArgs),
@@ -87,7 +86,7 @@ enum Action {
         /// Host name.
         host: String,
         /// Add the host back to the pools.
-        #[arg(long, alias = "back")]
+        #[arg(long)]
         undo: bool,
     },
     /// Switch over to another writer after finishing in-flight requests. Clients see a pause, and may have to reconnect and retry.
@@ -127,6 +126,9 @@ enum Action {
     /// Relay the packets between the regions of a local cluster. Used by `up`.
     #[command(hide = true)]
     Wan(LinkArgs),
+    Shard(super::shard::ShardArgs),
+    Region(super::region::RegionArgs),
+    Pki(super::pki::PkiArgs),
 }
 
 #[derive(Debug, Args)]
@@ -234,6 +236,9 @@ fn parse_ms_as_us(text: &str) -> Result<u32, String> {
 /// Runs the command. Returns false if the cluster is not healthy.
 pub fn run(args: &ClusterArgs) -> Result<bool> {
     match &args.action {
+        Action::Shard(args) => return super::shard::run(args),
+        Action::Region(args) => return super::region::run(args),
+        Action::Pki(args) => return super::pki::run(args),
         Action::Render(args) => render(args)?,
         Action::Preflight(args) => super::preflight::run_for_cluster(args)?,
         Action::Install(args) => cluster_install::run(args)?,

@@ -1,4 +1,4 @@
-//! `shanraq compliance`: the controls report.
+//! `shanraq compliance`: the controls report, and the commands of the other controls.
 
 use crate::output::print_line;
 use anyhow::{Context, Result};
@@ -7,9 +7,9 @@ use cli_client::admin_client::AdminClient;
 use cli_client::grpc::RemoteArgs;
 use controls_report::{Report, Status};
 use serde::Deserialize as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-/// Report on the controls that support PCI DSS, SOX, GDPR and AML requirements.
+/// Work on cases, and manage sanctions screening, limits and AML monitoring.
 #[derive(Debug, Args)]
 pub struct ComplianceArgs {
     #[command(flatten)]
@@ -26,17 +26,32 @@ enum Action {
         #[arg(long, value_name = "FILE")]
         html: Option<PathBuf>,
     },
+    Case(super::case::CaseArgs),
+    Customer(super::customer::CustomerArgs),
+    Screening(super::screening::ScreeningArgs),
+    Limit(super::limit::LimitArgs),
+    Aml(super::aml::AmlArgs),
 }
 
-/// Runs the command. Returns false if a control fails.
+/// Runs the command. Returns false if its result is negative.
 pub fn run(args: &ComplianceArgs) -> Result<bool> {
-    let Action::Report { html } = &args.action;
-    let response = AdminClient::new(&args.remote)?.get("/v1/compliance/report")?;
+    match &args.action {
+        Action::Report { html } => report(&args.remote, html.as_deref()),
+        Action::Case(args) => super::case::run(args).map(|()| true),
+        Action::Customer(args) => super::customer::run(args).map(|()| true),
+        Action::Screening(args) => super::screening::run(args),
+        Action::Limit(args) => super::limit::run(args).map(|()| true),
+        Action::Aml(args) => super::aml::run(args).map(|()| true),
+    }
+}
+
+fn report(remote: &RemoteArgs, html: Option<&Path>) -> Result<bool> {
+    let response = AdminClient::new(remote)?.get("/v1/compliance/report")?;
     let report = Report::deserialize(&response).context("the node's report cannot be read")?;
     if let Some(path) = html {
         std::fs::write(path, report.to_html()).with_context(|| format!("cannot write {}", path.display()))?;
     }
-    match args.remote.json {
+    match remote.json {
         true => println!("{response:#}"),
         false => print_report(&report),
     }

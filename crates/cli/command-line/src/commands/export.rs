@@ -26,7 +26,7 @@ pub struct ExportArgs {
     #[arg(long, required = true)]
     anonymized: bool,
     /// The directory to create. It must not exist.
-    #[arg(long = "out", alias = "to", value_name = "DIR")]
+    #[arg(long = "out", value_name = "DIR")]
     to: PathBuf,
     /// Round times down to the hour, day or month, in UTC.
     #[arg(long, value_name = "UNIT", default_value = "day")]

@@ -49,7 +49,6 @@ enum Action {
         category: Category,
     },
     /// Acknowledge an incident, which stops its escalation.
-    #[command(alias = "acknowledge")]
     Ack {
         /// An incident's id, or `latest`.
         id: String,

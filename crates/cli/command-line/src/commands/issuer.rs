@@ -68,7 +68,7 @@ struct SetIssuerArgs {
     #[arg(long = "role", value_name = "THEIRS=ROLE", value_parser = parse_role_mapping)]
     roles: Vec<(String, String)>,
     /// Create users at first sign-on, and keep their roles in sync with the claims.
-    #[arg(long, alias = "add-people")]
+    #[arg(long)]
     create_users: bool,
     /// Require a login at the provider within this many seconds. Default: 12 hours are requested, but not
     /// enforced.
@@ -81,7 +81,7 @@ struct SetIssuerArgs {
     #[arg(long, value_name = "VALUE", requires = "client")]
     second_factor_amr: Vec<String>,
     /// Path on the nodes of a CA bundle for the provider's certificate. Default: the system trust store.
-    #[arg(long, alias = "issuer-authorities", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     issuer_ca_file: Option<PathBuf>,
 }
 

@@ -75,7 +75,7 @@ enum Action {
         port: u16,
         /// If the ledger is still unused, first preallocate WAL segments, so that no commit waits for a new
         /// one.
-        #[arg(long, alias = "fill-log", requires = "every")]
+        #[arg(long, requires = "every")]
         preallocate_wal: bool,
         /// Let nodes with `archive.prune_after` drop partitions, but none with a block younger than this, such as 90d.
         #[arg(long, value_name = "AGE", value_parser = parse_age)]

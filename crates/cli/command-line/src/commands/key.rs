@@ -31,7 +31,6 @@ enum Action {
     /// Replace a key with a new one. The old key stays valid for an overlap period.
     Rotate(RotateKeyArgs),
     /// Revoke a key or a session.
-    #[command(alias = "end")]
     Revoke {
         /// The key's id: the part between its two `_` characters.
         id: String,
@@ -55,7 +54,7 @@ struct AddKeyArgs {
     #[arg(long)]
     note: Option<String>,
     /// Save the key for the CLI instead of printing it.
-    #[arg(long, alias = "keep")]
+    #[arg(long)]
     save: bool,
 }
 
@@ -70,7 +69,7 @@ struct RotateKeyArgs {
     #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u32).range(..=24 * DAYS_MAX))]
     overlap_hours: u32,
     /// Save the new key for the CLI instead of printing it.
-    #[arg(long, alias = "keep")]
+    #[arg(long)]
     save: bool,
 }
 

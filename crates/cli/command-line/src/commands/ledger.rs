@@ -10,7 +10,7 @@ use ledger::DescribeLedgerResult;
 use serde_json::json;
 use wire::v1 as proto;
 
-/// List ledgers and set their currencies.
+/// Set currencies, check the trial balance, reconcile accounts and close periods.
 #[derive(Debug, Args)]
 pub struct LedgerArgs {
     #[command(flatten)]
@@ -28,6 +28,11 @@ enum Action {
     Describe(DescribeArgs),
     /// Choose whether a ledger's writes wait for the partner region. Without options, list the choices.
     Durability(DurabilityArgs),
+    TrialBalance(super::trial_balance::TrialBalanceArgs),
+    Reconcile(super::reconcile::ReconcileArgs),
+    Period(super::period::PeriodArgs),
+    TimeZone(super::time_zone::TimeZoneArgs),
+    Export(super::export::ExportArgs),
 }
 
 #[derive(Debug, Args)]
@@ -68,6 +73,11 @@ struct DurabilityList {
 /// Runs the command. Returns false if the ledger rejected the request.
 pub fn run(args: &LedgerArgs) -> Result<bool> {
     match &args.action {
+        Action::TrialBalance(args) => super::trial_balance::run(args),
+        Action::Reconcile(args) => super::reconcile::run(args),
+        Action::Period(args) => super::period::run(args),
+        Action::TimeZone(args) => super::time_zone::run(args).map(|()| true),
+        Action::Export(args) => super::export::run(args).map(|()| true),
         Action::List => list(&mut args.remote.connect()?, args.remote.json),
         Action::Durability(DurabilityArgs {
             ledger,

@@ -17,7 +17,7 @@ pub struct PrepareArgs {
     #[command(flatten)]
     store: LogStoreArgs,
     /// Log retention in days.
-    #[arg(long, alias = "keep-days", default_value_t = 30, value_parser = clap::value_parser!(u32).range(3..=3650))]
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(3..=3650))]
     retention_days: u32,
 }
 

@@ -18,10 +18,10 @@ use serde_json::{Value, json};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-/// Upload payment files to a node, and read their receipts.
+/// Import or upload payment files, and read their receipts.
 ///
-/// The node imports a pain.001 or CSV file of up to 8 MiB with its stored mapping, and keeps a receipt. Use
-/// `shanraq payment-file import` for larger files and for opening balances.
+/// The node imports an uploaded pain.001 or CSV file of up to 8 MiB with its stored mapping, and keeps a receipt. Use
+/// `import` for larger files and for opening balances.
 #[derive(Debug, Args)]
 pub struct PaymentFileArgs {
     #[command(flatten)]
@@ -64,6 +64,7 @@ enum PaymentFileCommand {
         #[arg(value_parser = cli_client::id::parse)]
         id: u128,
     },
+    Import(super::import::ImportArgs),
 }
 
 #[derive(Debug, Args)]
@@ -95,7 +96,7 @@ impl FileArgs {
 
 /// Runs the command. Returns false if a plan or an upload refuses a payment.
 pub fn run(args: &PaymentFileArgs) -> Result<bool> {
-    let client = PaymentFilesClient::new(&args.remote)?;
+    let client = || PaymentFilesClient::new(&args.remote);
     let print = |json: &Value, print_text: &dyn Fn()| match args.remote.json {
         true => println!("{json:#}"),
         false => print_text(),
@@ -105,12 +106,13 @@ pub fn run(args: &PaymentFileArgs) -> Result<bool> {
         outcome.counts.refused == 0 && outcome.counts.waiting.is_none()
     };
     match &args.command {
+        PaymentFileCommand::Import(args) => return super::import::run(args),
         PaymentFileCommand::Mapping { file: None } => {
-            let stored = client.mapping()?;
+            let stored = client()?.mapping()?;
             print(&stored.json, &|| print!("{}", stored.mapping));
         }
         PaymentFileCommand::Mapping { file: Some(path) } => {
-            let stored = client.set_mapping(path)?;
+            let stored = client()?.set_mapping(path)?;
             print(&stored.json, &|| println!("the mapping was stored"));
         }
         PaymentFileCommand::MappingHistory => {
@@ -120,22 +122,22 @@ pub fn run(args: &PaymentFileArgs) -> Result<bool> {
                 history.mappings.iter().for_each(print_mapping_version)
             });
         }
-        PaymentFileCommand::Plan(file) => return client.plan(&file.file, &file.options(false)).map(report),
+        PaymentFileCommand::Plan(file) => return client()?.plan(&file.file, &file.options(false)).map(report),
         PaymentFileCommand::Upload {
             file,
             reports,
             review,
         } => {
-            return upload(&client.with_review(*review), file, reports.as_deref()).map(report);
+            return upload(&client()?.with_review(*review), file, reports.as_deref()).map(report);
         }
         PaymentFileCommand::List { limit } => {
-            let list = client.receipts(*limit)?;
+            let list = client()?.receipts(*limit)?;
             print(&list.json_items().into(), &|| {
                 list.receipts.iter().for_each(print_receipt)
             });
         }
         PaymentFileCommand::Show { id } => {
-            let page = client.receipt(*id)?;
+            let page = client()?.receipt(*id)?;
             let json = json!({ "receipt": page.json["receipt"], "payments": page.json_items() });
             print(&json, &|| {
                 page.receipt.iter().for_each(print_receipt);

@@ -109,7 +109,6 @@ enum RotationStep {
     /// Start signing with the new CA and reissue all certificates.
     Switch,
     /// Stop trusting the old CA.
-    #[command(alias = "end")]
     Finish,
 }
 

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 const PATH: &str = "/v1/privacy";
 
-/// Enable erasure, and manage retention periods, legal holds and the rule for card numbers.
+/// Export or erase a person's data, and manage retention periods and legal holds.
 #[derive(Debug, Args)]
 pub struct PrivacyArgs {
     #[command(flatten)]
@@ -86,6 +86,7 @@ enum Action {
         #[arg(value_name = "FIELD", required_if_eq("rule", "exempt"))]
         fields: Vec<String>,
     },
+    Person(super::person::PersonArgs),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -131,9 +132,10 @@ fn parse_period(text: &str) -> Result<Period, String> {
 
 /// Runs the command. Returns false if `status` finds a problem.
 pub fn run(args: &PrivacyArgs) -> Result<bool> {
-    let client = AdminClient::new(&args.remote)?.for_long_work();
+    let client = || AdminClient::new(&args.remote).map(AdminClient::for_long_work);
     let status: Response<PrivacyStatus> = match &args.action {
-        Action::Status { .. } => client.get_as(PATH)?,
+        Action::Person(args) => return super::person::run(args),
+        Action::Status { .. } => client()?.get_as(PATH)?,
         Action::Enable {
             replace_lost_keys,
             yes,
@@ -142,7 +144,7 @@ pub fn run(args: &PrivacyArgs) -> Result<bool> {
                 confirm(*yes, "Give up all text under the old account keys?")?;
             }
             eprintln!("Preparing the account keys in the key store. With Vault, this can take minutes.");
-            let status = client.post_as::<PrivacyStatus>(
+            let status = client()?.post_as::<PrivacyStatus>(
                 &format!("{PATH}/enable"),
                 &EnablePrivacy {
                     replace_lost_keys: Some(*replace_lost_keys),
@@ -162,14 +164,14 @@ pub fn run(args: &PrivacyArgs) -> Result<bool> {
                 *yes,
                 "Let this ledger destroy keys that every other copy of it also uses?",
             )?;
-            client.post_as(&format!("{PATH}/adopt"), &json!({}))?
+            client()?.post_as(&format!("{PATH}/adopt"), &json!({}))?
         }
         Action::Retention {
             customer_text,
             closed_cases,
             grace,
         } => {
-            let current = client.get_as::<PrivacyStatus>(PATH)?;
+            let current = client()?.get_as::<PrivacyStatus>(PATH)?;
             let old = &current.retention;
             let periods = RetentionPeriods {
                 customer_text_days: customer_text.map_or(old.customer_text_days, |it| it.days),
@@ -178,7 +180,7 @@ pub fn run(args: &PrivacyArgs) -> Result<bool> {
             };
             let mut body = json!(periods);
             output::merge(&mut body, unknown_periods(&current));
-            client.put_as(&format!("{PATH}/retention"), &body)?
+            client()?.put_as(&format!("{PATH}/retention"), &body)?
         }
         Action::Hold {
             name,
@@ -193,17 +195,17 @@ pub fn run(args: &PrivacyArgs) -> Result<bool> {
                 account_ids: Some(person.account_ids(&args.remote)?),
                 everything: Some(*everything),
             };
-            client.post_as("/v1/legal-holds", &body)?
+            client()?.post_as("/v1/legal-holds", &body)?
         }
-        Action::Release { name } => client.post_as(
+        Action::Release { name } => client()?.post_as(
             "/v1/legal-holds/end",
             &ReleaseLegalHold {
                 name: name.as_str().into(),
             },
         )?,
         Action::CardNumbers { rule, fields } => {
-            let current = client.get_as::<PrivacyStatus>(PATH)?.body.card_number_exemptions;
-            client.put_as(
+            let current = client()?.get_as::<PrivacyStatus>(PATH)?.body.card_number_exemptions;
+            client()?.put_as(
                 &format!("{PATH}/card-numbers"),
                 &rule.applied_to(&current, fields),
             )?

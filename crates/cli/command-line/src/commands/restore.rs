@@ -68,7 +68,7 @@ pub struct RestoreArgs {
     durability: DurabilityArgs,
     /// Write everything booked after the restore target to this new file, for replay with `shanraq transfer
     /// replay`. Without `--to`, only this file is written.
-    #[arg(long, alias = "left-out", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     discarded: Option<PathBuf>,
     /// Has no effect, because holds and scheduled transfers always wait for the replay.
     #[arg(long, requires = "to", conflicts_with = "discarded")]

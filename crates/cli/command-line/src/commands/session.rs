@@ -22,7 +22,6 @@ enum Action {
     /// List your sessions and keys.
     List,
     /// Revoke one of your sessions or keys.
-    #[command(alias = "end")]
     Revoke {
         /// The id shown by `list`.
         id: String,

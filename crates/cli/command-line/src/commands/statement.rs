@@ -48,7 +48,7 @@ pub struct StatementArgs {
     #[arg(long)]
     pending: bool,
     /// Output file. Default: standard output.
-    #[arg(long = "out", alias = "output", value_name = "FILE")]
+    #[arg(long = "out", value_name = "FILE")]
     output: Option<PathBuf>,
 }
 

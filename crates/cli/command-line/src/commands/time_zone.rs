@@ -94,8 +94,6 @@ pub fn resolve(remote: &RemoteArgs, mapping: Option<&Mapping>) -> Option<String>
     match fetch(remote) {
         Ok(Some(bank)) if bank.is_set || own.is_none() => return Some(bank.time_zone),
         Ok(_) => {}
-        // An older node lacks the route.
-        Err(error) if AdminClient::problem(&error).is_some_and(|it| it["status"] == 404) => {}
         // The command must still work through a proxy that passes only gRPC.
         Err(error) => eprintln!("the bank's time zone cannot be read, and is ignored: {error:#}"),
     }

@@ -78,13 +78,6 @@ enum Action {
         /// The whole reference, such as an order number.
         reference: String,
     },
-    /// Show one transfer with its refunds, or what became of a hold.
-    #[command(hide = true)]
-    Details {
-        /// Transfer id.
-        #[arg(value_parser = id::parse)]
-        id: u128,
-    },
     /// Show transfers. Exits with 2 if any is not found or is still scheduled.
     Get {
         /// Transfer ids.
@@ -96,13 +89,6 @@ enum Action {
         /// Show only their state: scheduled, applied, or failed with a reason. Exits with 2 only if an id is unused.
         #[arg(long, conflicts_with = "details")]
         state: bool,
-    },
-    /// Show the state of transfers: scheduled, applied, or failed with a reason.
-    #[command(hide = true)]
-    State {
-        /// Transfer ids.
-        #[arg(required = true, value_parser = id::parse)]
-        ids: Vec<u128>,
     },
     /// List scheduled transfers, earliest due first.
     Scheduled {
@@ -124,7 +110,6 @@ enum Action {
     ///
     /// Transfers keep their makers and are not judged again. While approval is on, the list is approved once. Ids are
     /// preserved, so running it again never books anything twice.
-    #[command(alias = "repeat")]
     Replay(transfer_replay::ReplayArgs),
 }
 
@@ -204,11 +189,10 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             false => reverse_one(&args.remote, id, transfer),
         },
         Action::Find { reference } => find(&args.remote, reference),
-        Action::Details { id } => print_details(&args.remote, &[*id]),
         Action::Get {
             ids, details: true, ..
         } => print_details(&args.remote, ids),
-        Action::State { ids } | Action::Get { ids, state: true, .. } => {
+        Action::Get { ids, state: true, .. } => {
             print_states(&mut args.remote.connect()?, ids, json)
         }
         Action::Scheduled { account, limit } => print_scheduled(

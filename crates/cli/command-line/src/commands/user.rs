@@ -72,7 +72,7 @@ struct AddUserArgs {
     /// A name that can never be reused: lower-case letters, digits and . _ - @ +
     name: String,
     /// Create a service account, which uses keys and cannot log in.
-    #[arg(long, alias = "program")]
+    #[arg(long)]
     service_account: bool,
     /// A role to grant. See `shanraq access role list`.
     #[arg(long = "role", value_name = "ROLE")]

@@ -6,7 +6,6 @@
 use super::items::Items;
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::number::{parse_decimal, parse_id};
-use serde_json::value::RawValue;
 use std::borrow::Cow;
 
 /// No array or object is stored beyond this many items. The limits of the operations are far lower.
@@ -62,8 +61,8 @@ pub fn parse(body: &[u8]) -> Result<Value<'_>, ApiError> {
             detail: "the body is not UTF-8".to_owned(),
         }
     })?;
-    serde_json::from_str(text)
-        .map(|it: &RawValue| Value(it.get()))
+    wire::metadata::check_syntax(text)
+        .map(Value)
         .map_err(|error| ApiError::Syntax {
             line: error.line(),
             column: error.column(),

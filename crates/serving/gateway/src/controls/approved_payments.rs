@@ -18,7 +18,7 @@ impl Controls {
             tokio::time::sleep(RETRY_INTERVAL).await;
             for proposal in self.unbooked_proposals() {
                 if let Err(error) = self.book_proposal(proposal).await {
-                    tracing::warn!(target: "auth::approved_payments", ?error, proposal, "the approved transfers are not booked yet");
+                    tracing::warn!(?error, proposal, "the approved transfers are not booked yet");
                 }
             }
         }

@@ -465,7 +465,7 @@ impl Reads {
             let subject = match cause.source {
                 Source::Row(timestamp) => {
                     let row = rows.remove(&timestamp).ok_or_else(|| {
-                        tracing::error!(target: "auth::books::events", %timestamp, "the history lacks a transfer of the journal");
+                        tracing::error!(%timestamp, "the history lacks a transfer of the journal");
                         AuthError::Internal
                     })?;
                     row.filter(|it| it.transfer.ledger != PROBE_LEDGER)

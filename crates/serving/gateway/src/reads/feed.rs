@@ -275,7 +275,7 @@ impl<'a> BlockFilter<'a> {
             }
             (CommandBody::CancelScheduled(_), _) => Vec::new(),
             _ => {
-                tracing::error!(target: "auth::books::feed", timestamp = %entry.timestamp, "a journal entry's results do not match its command");
+                tracing::error!(timestamp = %entry.timestamp, "a journal entry's results do not match its command");
                 return Err(AuthError::Internal);
             }
         })
@@ -320,7 +320,7 @@ impl<'a> BlockFilter<'a> {
             return Ok(Some(None));
         };
         let Some((_, row)) = rows.next().filter(|(row_id, _)| *row_id == id) else {
-            tracing::error!(target: "auth::books::feed", "the history and the journal disagree on the transfers of a block");
+            tracing::error!("the history and the journal disagree on the transfers of a block");
             return Err(AuthError::Internal);
         };
         Ok(row.map(|mut row| {

@@ -31,7 +31,7 @@ impl Writes {
         let scheduled = match self.await_read(request.deadline, lookup).await {
             // Unreadable text must not keep a payment from being stopped.
             Err(AuthError::Read(error @ ReadError::AccountKeysUnavailable)) => {
-                tracing::warn!(target: "auth::books::cancelled_payments", %error, "an import will not recognize these cancelled payments under another date");
+                tracing::warn!(%error, "an import will not recognize these cancelled payments under another date");
                 Vec::new()
             }
             // The cancellation itself reports this.

@@ -1,52 +1,31 @@
-//! Checks that the commands, flags, routes and metrics of every release still exist.
+//! Checks that the commands and flags of the last release, and the routes and metrics of every release, still exist.
 
 use super::{Release, items, text};
 use harness::binary::{CommandOutput, shanraq};
 use harness::client::Client;
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 #[test]
 #[ignore = "slow: runs the binary"]
-fn every_command_and_flag_still_exists() {
-    let surfaces =
-        ["3974bf1", "f6b528b", "1a6ae8b", "03a8c76f"].map(|commit| Release(commit).read_json("surface.json"));
-    let mut commands: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (command, flags) in surfaces
-        .iter()
-        .flat_map(|surface| surface["commands"].as_object().unwrap())
-    {
-        commands
-            .entry(command)
-            .or_default()
-            .extend(items(flags).iter().map(text));
-    }
-    for (command, flags) in commands {
-        let help = |flag: Option<&str>| {
-            let output = CommandOutput::capture(
-                shanraq()
-                    .args(command.split_whitespace())
-                    .args(flag)
-                    .arg("--help"),
-            );
-            // A flag that needs a value is reported as known but incomplete.
-            assert!(
-                output.code == 0 || output.stderr.contains("a value is required"),
-                "shanraq {command} {flag:?}: {}",
-                output.stderr
-            );
-            output.stdout
-        };
-        let page = help(None);
+fn every_command_and_flag_of_the_last_release_exists_or_has_an_upgrade_step() {
+    let surface = Release("03a8c76f").read_json("surface.json");
+    let changelog = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../CHANGELOG.md")).unwrap();
+    let (changes, _) = changelog
+        .split_once(&format!("\n## {}\n", text(&surface["version"])))
+        .unwrap();
+    for (command, flags) in surface["commands"].as_object().unwrap() {
+        let help = CommandOutput::capture(shanraq().args(command.split_whitespace()).arg("--help"));
+        assert_eq!(help.code, 0, "shanraq {command}: {}", help.stderr);
         // Only an option's own line has its long name in this column.
-        let names = page
-            .lines()
-            .filter(|line| line.starts_with("      --") || line.starts_with("  -"));
-        let listed: BTreeSet<&str> = names
+        let lines = help.stdout.lines();
+        let listed: BTreeSet<&str> = lines
+            .filter(|line| line.starts_with("      --") || line.starts_with("  -"))
             .filter_map(|line| line.get(6..)?.split(' ').next())
             .collect();
-        for hidden in flags.difference(&listed) {
-            help(Some(hidden));
+        for flag in items(flags).iter().map(text) {
+            let usage = format!("{command} {flag}");
+            assert!(listed.contains(flag) || changes.contains(&usage), "shanraq {usage}");
         }
     }
 }

@@ -1,20 +1,17 @@
-//! Cargo finds a git dependency by its package name, so the released names must stay packages of this repository.
+//! Applications depend on the client through Git.
 
 use std::path::Path;
 use std::process::Command;
 
 #[test]
 #[ignore = "needs git"]
-fn the_released_crate_names_resolve_as_git_dependencies() {
+fn the_client_resolves_as_a_git_dependency() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../..")
         .canonicalize()
         .unwrap();
     let program = tempfile::tempdir().unwrap();
-    let names = ["client", "connect", "ledger", "wire"];
-    let dependencies = names
-        .map(|name| format!("{name} = {{ git = \"file://{}\" }}\n", root.display()))
-        .concat();
+    let dependencies = format!("shanraq-client = {{ git = \"file://{}\" }}", root.display());
     let manifest = format!(
         "[package]\nname = \"outsider\"\nedition = \"2024\"\n[lib]\npath = \"lib.rs\"\n[dependencies]\n{dependencies}"
     );
@@ -36,7 +33,7 @@ fn the_released_crate_names_resolve_as_git_dependencies() {
         String::from_utf8_lossy(&output.stderr)
     );
     let tree = String::from_utf8(output.stdout).unwrap();
-    for name in names {
+    for name in ["client", "connect", "ledger", "wire"] {
         assert!(tree.contains(&format!("shanraq-{name} ")), "{tree}");
     }
 }

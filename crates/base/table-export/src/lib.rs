@@ -4,7 +4,6 @@
 
 mod csv;
 mod xlsx;
-mod zip;
 
 use jiff::civil::{Date, DateTime};
 
@@ -113,7 +112,11 @@ impl TableWriter {
     /// `column_widths` are in characters. Only XLSX uses them.
     pub fn new(format: Format, column_widths: &[u8]) -> Self {
         Self(match format {
-            Format::Xlsx => Writer::Xlsx(Box::new(xlsx::Workbook::new(column_widths))),
+            Format::Xlsx => {
+                let workbook =
+                    xlsx::Workbook::new(column_widths).expect("a worksheet has room for the columns");
+                Writer::Xlsx(Box::new(workbook))
+            }
             Format::Csv => Writer::Csv(csv::CsvWriter::new(",", ".")),
             Format::SemicolonCsv => Writer::Csv(csv::CsvWriter::new(";", ",")),
         })
@@ -145,10 +148,10 @@ impl TableWriter {
     }
 
     /// Returns the rest of the file.
-    pub fn finish(self) -> Vec<u8> {
+    pub fn finish(self) -> Result<Vec<u8>, TooLarge> {
         match self.0 {
             Writer::Xlsx(workbook) => workbook.finish(),
-            Writer::Csv(mut writer) => writer.take(),
+            Writer::Csv(mut writer) => Ok(writer.take()),
         }
     }
 }
@@ -156,7 +159,9 @@ impl TableWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::Read;
+    use std::io;
+
+    const SHEET: &str = "xl/worksheets/sheet1.xml";
 
     #[test]
     fn csv_keeps_ids_exact_and_text_inert() {
@@ -174,36 +179,85 @@ mod tests {
             let mut writer = TableWriter::new(Format::SemicolonCsv, &[]);
             writer.row(&[cell, Cell::EMPTY]).unwrap();
             assert_eq!(
-                String::from_utf8(writer.finish()).unwrap(),
+                String::from_utf8(writer.finish().unwrap()).unwrap(),
                 format!("\u{feff}{expected};\r\n")
             );
         }
     }
 
+    fn unzip(file: &[u8], name: &str) -> String {
+        let mut archive = zip::ZipArchive::new(io::Cursor::new(file)).unwrap();
+        io::read_to_string(archive.by_name(name).unwrap()).unwrap()
+    }
+
     #[test]
-    fn xlsx_streams_typed_cells() {
-        let mut writer = TableWriter::new(Format::Xlsx, &[20]);
-        let mut file = writer.take();
-        assert!(file.starts_with(b"PK"));
-        writer
-            .row(&[
-                Cell::text("<1>"),
-                Cell::amount(1250, 2),
+    fn xlsx_has_typed_cells_and_no_formulas() {
+        let text = |text: &str| format!("<is><t>{text}</t></is>");
+        let value = |value: &str| format!("<v>{value}</v>");
+        for (cell, expected, format) in [
+            (Cell::text("<1>"), text("&lt;1&gt;"), None),
+            (Cell::text("007"), text("007"), None),
+            (Cell::text("=1+1"), text("=1+1"), None),
+            (Cell::text("\u{1}_x0041_"), text("_x0001__x005F_x0041_"), None),
+            (Cell::Number("=1+1".to_owned()), text("=1+1"), None),
+            (Cell::amount(10_u64.pow(15), 0), text("1000000000000000"), None),
+            (
+                Cell::amount(10_u64.pow(15) - 1, 2),
+                value("9999999999999.99"),
+                None,
+            ),
+            (Cell::amount(-12_500, 3), value("-12.5"), Some("#,##0.000")),
+            (
+                Cell::Date("2026-11-30".to_owned()),
+                value("46356"),
+                Some(r"yyyy\-mm\-dd"),
+            ),
+            (
                 Cell::Date("2026-11-30 18:00".to_owned()),
-            ])
-            .unwrap();
-        file.extend(writer.finish());
-        let name = b"sheet1.xml";
-        let start = file.windows(name.len()).position(|it| it == name).unwrap() + name.len();
-        let mut sheet = String::new();
-        flate2::read::DeflateDecoder::new(&file[start..])
-            .read_to_string(&mut sheet)
-            .unwrap();
-        assert!(
-            sheet.contains("&lt;1&gt;</t>")
-                && sheet.contains("<v>12.50</v>")
-                && sheet.contains("<v>46356.75</v>"),
-            "{sheet}"
-        );
+                value("46356.75"),
+                Some(r"yyyy\-mm\-dd hh:mm"),
+            ),
+        ] {
+            let mut writer = TableWriter::new(Format::Xlsx, &[20]);
+            writer.bold_row(&[cell]).unwrap();
+            let file = writer.finish().unwrap();
+            let sheet = unzip(&file, SHEET);
+            assert!(sheet.contains(&expected) && !sheet.contains("<f>"), "{sheet}");
+            let styles = unzip(&file, "xl/styles.xml");
+            assert!(styles.contains("<b/>"), "{styles}");
+            assert!(
+                format.is_none_or(|it| styles.contains(&format!("\"{it}\""))),
+                "{styles}"
+            );
+        }
+    }
+
+    #[test]
+    fn xlsx_streams_its_rows() {
+        const ROWS: u64 = 20_000;
+        let mut writer = TableWriter::new(Format::Xlsx, &[]);
+        for row in 0..ROWS {
+            // These ids compress badly.
+            writer
+                .row(&[Cell::text(row.wrapping_mul(0x9e37_79b9_7f4a_7c15))])
+                .unwrap();
+        }
+        let (streamed, rest) = (writer.take(), writer.finish().unwrap());
+        assert!(streamed.len() > rest.len());
+        let sheet = unzip(&[streamed, rest].concat(), SHEET);
+        assert_eq!(sheet.matches("<row ").count() as u64, ROWS);
+    }
+
+    #[test]
+    fn xlsx_refuses_what_a_worksheet_cannot_hold() {
+        let mut writer = TableWriter::new(Format::Xlsx, &[]);
+        assert!(writer.row(&[Cell::text("x".repeat(1 << 15))]).is_err());
+
+        let mut writer = TableWriter::new(Format::Xlsx, &[]);
+        for _ in 1..1_u32 << 20 {
+            writer.row(&[]).unwrap();
+        }
+        assert!(writer.row(&[Cell::text("last")]).is_ok());
+        assert!(writer.row(&[Cell::text("beyond")]).is_err());
     }
 }

@@ -1,175 +1,92 @@
-//! A workbook with one worksheet. Strings are inline, so no row stays in memory.
+//! A workbook with one streamed worksheet. Strings are inline, so no row stays in memory, and no temporary file is used.
 
-use crate::zip::{Archive, OpenFile};
-use crate::{Cell, EXACT_DIGITS_MAX, TooLarge};
+use crate::{Cell, TooLarge};
+use rust_xlsxwriter::{Format, XlsxError};
+use std::io::{self, Write};
+use std::sync::{Arc, Mutex};
 
-const ROWS_MAX: usize = 1 << 20;
-const SHEET_BYTES_MAX: usize = 1 << 31;
-const SCHEMAS: &str = "http://schemas.openxmlformats.org";
-const MAIN: &str = "http://schemas.openxmlformats.org/spreadsheetml/2006/main";
-const MEDIA_TYPE: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml";
-/// Lower ids are built in.
-const FIRST_NUMBER_FORMAT: usize = 164;
+const FASTEST_COMPRESSION: u8 = 1;
 
 pub(crate) struct Workbook {
-    archive: Archive,
-    sheet: OpenFile,
-    row_count: usize,
+    book: rust_xlsxwriter::Workbook,
+    output: Output,
+    next_row: u32,
+}
+
+/// The bytes that were written and not yet taken. They are shared because the library owns its writer.
+#[derive(Clone, Default)]
+struct Output(Arc<Mutex<Vec<u8>>>);
+
+impl Write for Output {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().expect("no holder of the lock panics").write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Writing to memory fails only at the format's limits on rows, columns, a cell's length and the sheet's size.
+impl From<XlsxError> for TooLarge {
+    fn from(_: XlsxError) -> Self {
+        Self
+    }
 }
 
 impl Workbook {
-    pub fn new(column_widths: &[u8]) -> Self {
-        let mut archive = Archive::default();
-        let book = format!(
-            "<workbook xmlns='{MAIN}' xmlns:r='{SCHEMAS}/officeDocument/2006/relationships'>\
-             <sheets><sheet name='Sheet1' sheetId='1' r:id='worksheet'/></sheets></workbook>"
-        );
-        for (name, xml) in [
-            ("[Content_Types].xml", content_types()),
-            (
-                "_rels/.rels",
-                relationships(&[("officeDocument", "xl/workbook.xml")]),
-            ),
-            (
-                "xl/_rels/workbook.xml.rels",
-                relationships(&[("worksheet", "worksheets/sheet1.xml"), ("styles", "styles.xml")]),
-            ),
-            ("xl/workbook.xml", book),
-            ("xl/styles.xml", styles()),
-        ] {
-            let mut file = archive.open(name);
-            archive.write(&mut file, &xml);
-            archive.close(file);
+    pub fn new(column_widths: &[u8]) -> Result<Self, XlsxError> {
+        let output = Output::default();
+        let mut book = rust_xlsxwriter::Workbook::new();
+        book.set_zip_compression_level(FASTEST_COMPRESSION);
+        book.save_to_writer_start(output.clone())?;
+        let sheet = book.add_worksheet_with_streaming()?;
+        for (column, width) in (0..).zip(column_widths) {
+            sheet.set_column_width(column, *width)?;
         }
-        let mut columns = String::new();
-        for (column, width) in (1..).zip(column_widths) {
-            columns += &format!("<col min='{column}' max='{column}' width='{width}' customWidth='1'/>");
-        }
-        if !columns.is_empty() {
-            columns = format!("<cols>{columns}</cols>");
-        }
-        let mut sheet = archive.open("xl/worksheets/sheet1.xml");
-        archive.write(
-            &mut sheet,
-            &format!("<worksheet xmlns='{MAIN}'>{columns}<sheetData>"),
-        );
-        Self {
-            archive,
-            sheet,
-            row_count: 0,
-        }
+        Ok(Self {
+            book,
+            output,
+            next_row: 0,
+        })
     }
 
     pub fn row(&mut self, cells: &[Cell], is_bold: bool) -> Result<(), TooLarge> {
-        self.row_count += 1;
-        let mut xml = format!("<row r='{}'>", self.row_count);
-        for (column, cell) in cells
-            .iter()
-            .enumerate()
-            .filter(|(_, cell)| !cell.as_str().is_empty())
-        {
-            let number = cell
-                .decimal_places()
-                .map(|places| (places, cell.as_str().to_owned()));
-            let date = cell
-                .date_serial()
-                .map(|(days, has_time)| (EXACT_DIGITS_MAX + usize::from(has_time), days.to_string()));
-            let value = number.or(date);
-            let style = 2 * value.as_ref().map_or(0, |(format, _)| format + 1) + usize::from(is_bold);
-            xml += &format!("<c r='{}{}' s='{style}'", column_name(column), self.row_count);
-            xml += &match value {
-                Some((_, number)) => format!("><v>{number}</v></c>"),
-                None => format!(
-                    " t='inlineStr'><is><t xml:space='preserve'>{}</t></is></c>",
-                    escape(cell.as_str())
-                ),
+        let sheet = self.book.worksheet_from_index(0)?;
+        for (column, cell) in (0..).zip(cells).filter(|(_, cell)| !cell.as_str().is_empty()) {
+            let style = if is_bold {
+                Format::new().set_bold()
+            } else {
+                Format::new()
+            };
+            match number_with_format(cell) {
+                Some((number, format)) => {
+                    let style = style.set_num_format(format);
+                    sheet.write_number_with_format(self.next_row, column, number, &style)?
+                }
+                None => sheet.write_string_with_format(self.next_row, column, cell.as_str(), &style)?,
             };
         }
-        xml += "</row>";
-        if self.row_count > ROWS_MAX || self.sheet.size_bytes() + xml.len() > SHEET_BYTES_MAX {
-            return Err(TooLarge);
-        }
-        self.archive.write(&mut self.sheet, &xml);
+        self.next_row += 1;
         Ok(())
     }
 
     pub fn take(&mut self) -> Vec<u8> {
-        self.archive.take()
+        std::mem::take(&mut *self.output.0.lock().expect("no holder of the lock panics"))
     }
 
-    pub fn finish(mut self) -> Vec<u8> {
-        self.archive.write(&mut self.sheet, "</sheetData></worksheet>");
-        self.archive.close(self.sheet);
-        self.archive.finish()
+    pub fn finish(mut self) -> Result<Vec<u8>, TooLarge> {
+        self.book.save_to_writer_finish()?;
+        Ok(self.take())
     }
 }
 
-fn column_name(index: usize) -> String {
-    let mut name = (index / 26).checked_sub(1).map(column_name).unwrap_or_default();
-    name.push(char::from(b'A' + (index % 26) as u8));
-    name
-}
-
-/// Spreadsheets decode `_xHHHH_`, which also carries the characters that XML forbids.
-fn escape(text: &str) -> String {
-    let mut escaped = String::new();
-    for (index, character) in text.char_indices() {
-        match character {
-            '&' => escaped += "&amp;",
-            '<' => escaped += "&lt;",
-            '>' => escaped += "&gt;",
-            '_' if text[index..].starts_with("_x") && text.as_bytes().get(index + 6) == Some(&b'_') => {
-                escaped += "_x005F_"
-            }
-            '\0'..='\x08' | '\x0b'..='\x1f' | '\u{fffe}' | '\u{ffff}' => {
-                escaped += &format!("_x{:04X}_", u32::from(character))
-            }
-            _ => escaped.push(character),
-        }
+/// The value and the number format of an amount or a date. `None` if the cell must be written as text.
+fn number_with_format(cell: &Cell) -> Option<(f64, String)> {
+    if let Some(places) = cell.decimal_places() {
+        return Some((cell.as_str().parse().ok()?, format!("#,##{:.places$}", 0.0)));
     }
-    escaped
-}
-
-fn content_types() -> String {
-    format!(
-        "<Types xmlns='{SCHEMAS}/package/2006/content-types'>\
-         <Default Extension='rels' ContentType='application/vnd.openxmlformats-package.relationships+xml'/>\
-         <Override PartName='/xl/workbook.xml' ContentType='{MEDIA_TYPE}.sheet.main+xml'/>\
-         <Override PartName='/xl/styles.xml' ContentType='{MEDIA_TYPE}.styles+xml'/>\
-         <Override PartName='/xl/worksheets/sheet1.xml' ContentType='{MEDIA_TYPE}.worksheet+xml'/></Types>"
-    )
-}
-
-fn relationships(targets: &[(&str, &str)]) -> String {
-    let mut xml = format!("<Relationships xmlns='{SCHEMAS}/package/2006/relationships'>");
-    for (kind, target) in targets {
-        xml += &format!(
-            "<Relationship Id='{kind}' Type='{SCHEMAS}/officeDocument/2006/relationships/{kind}' Target='{target}'/>"
-        );
-    }
-    xml + "</Relationships>"
-}
-
-/// A regular and a bold style for text, then for each number of decimal places, for a day and for a minute.
-fn styles() -> String {
-    let pair = |id: usize| {
-        [0, 1]
-            .map(|font| format!("<xf numFmtId='{id}' fontId='{font}' applyNumberFormat='1' applyFont='1'/>"))
-            .concat()
-    };
-    let mut formats = String::new();
-    let mut styles = pair(0);
-    let numbers = (0..EXACT_DIGITS_MAX).map(|places| format!("#,##{:.places$}", 0.0));
-    let dates = ["yyyy\\-mm\\-dd", "yyyy\\-mm\\-dd hh:mm"].map(str::to_owned);
-    for (id, code) in (FIRST_NUMBER_FORMAT..).zip(numbers.chain(dates)) {
-        formats += &format!("<numFmt numFmtId='{id}' formatCode='{code}'/>");
-        styles += &pair(id);
-    }
-    let font = "<sz val='11'/><name val='Calibri'/>";
-    format!(
-        "<styleSheet xmlns='{MAIN}'><numFmts>{formats}</numFmts><fonts><font>{font}</font><font><b/>{font}</font></fonts>\
-         <fills><fill><patternFill patternType='none'/></fill><fill><patternFill patternType='gray125'/></fill></fills>\
-         <borders><border/></borders><cellStyleXfs><xf/></cellStyleXfs><cellXfs>{styles}</cellXfs>\
-         <cellStyles><cellStyle name='Normal' xfId='0' builtinId='0'/></cellStyles></styleSheet>"
-    )
+    let (days, has_time) = cell.date_serial()?;
+    let time = if has_time { " hh:mm" } else { "" };
+    Some((days, format!(r"yyyy\-mm\-dd{time}")))
 }

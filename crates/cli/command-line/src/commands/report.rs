@@ -321,7 +321,7 @@ fn export(remote: &RemoteArgs, kind: ReportKind, scope: &Scope, path: &Path) -> 
         rows.iter().try_for_each(|row| row.write_to(&mut writer))?;
         Ok(file.write_all(&writer.take())?)
     })?;
-    file.write_all(&writer.finish())?;
+    file.write_all(&writer.finish()?)?;
     Ok(file.replace(path)?)
 }
 

@@ -95,7 +95,7 @@ async fn next_chunk(export: Option<Export>) -> io::Result<Option<(Vec<u8>, Optio
         }
     }
     if page.next_page.is_none() {
-        return Ok(Some((export.writer.finish(), None)));
+        return Ok(Some((export.writer.finish().map_err(io::Error::other)?, None)));
     }
     export.query.page = page.next_page;
     Ok(Some((export.writer.take(), Some(export))))

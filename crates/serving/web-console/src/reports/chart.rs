@@ -50,7 +50,7 @@ pub(super) async fn download(v: Visitor) -> PageResult {
     let format = document::file_format(&v, "excel-csv").unwrap_or(Format::Csv);
     let mut writer = TableWriter::new(format, &[]);
     document::write(&mut writer, &files::chart_rows(&v.get_as(API).await?))?;
-    Ok(document::attachment("chart", format, writer.finish().into()))
+    Ok(document::attachment("chart", format, document::finish(writer)?))
 }
 
 /// Previews a chosen file, and stores one that a preview has carried.

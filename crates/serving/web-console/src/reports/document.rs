@@ -37,6 +37,10 @@ pub(super) fn write(writer: &mut TableWriter, rows: &[Row]) -> Result<(), Proble
         .map_err(|_| too_long())
 }
 
+pub(super) fn finish(writer: TableWriter) -> Result<Body, Problem> {
+    writer.finish().map(Body::from).map_err(|_| too_long())
+}
+
 pub(super) fn attachment(name: &str, format: Format, body: Body) -> Response {
     let name = name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
     let headers = [

@@ -112,7 +112,7 @@ impl Pages {
                 return Ok::<_, io::Error>(None);
             };
             if !pages.has_more() {
-                return Ok(Some((writer.finish(), None)));
+                return Ok(Some((writer.finish().map_err(io::Error::other)?, None)));
             }
             let written = pages
                 .read()

@@ -69,7 +69,7 @@ pub(crate) async fn hand_out(v: &Visitor, path: &str, params: &Params) -> PageRe
         statement.account.unwrap_or(statement.account_id),
         params.get("to")
     );
-    Ok(document::attachment(&name, format, writer.finish().into()))
+    Ok(document::attachment(&name, format, document::finish(writer)?))
 }
 
 fn rows(v: &Visitor, statement: &Statement, has_ids: bool) -> Vec<Row> {

@@ -9,7 +9,8 @@ mod threats;
 
 use crate::{markdown, requirements};
 use anyhow::{Context, Result, ensure};
-use std::path::Path;
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use tooling::process::{capture, workspace_root};
 
@@ -20,14 +21,29 @@ const PATH_EXTENSIONS: &[&str] = &[".md", ".toml", ".rs", ".sql", ".proto", ".lo
 /// A code span with one of these prefixes is not a path, despite its slash.
 const NON_PATH_PREFIXES: &[&str] = &["application/", "text/", "http://", "https://"];
 
+/// The anchors of the pages that were parsed so far, by canonical path. Many links lead to the same long pages.
+#[derive(Default)]
+struct Anchors(HashMap<PathBuf, Vec<String>>);
+
+impl Anchors {
+    fn contains(&mut self, page: PathBuf, anchor: &str) -> bool {
+        let known = self
+            .0
+            .entry(page)
+            .or_insert_with_key(|page| markdown::anchors(&std::fs::read_to_string(page).unwrap_or_default()));
+        known.iter().any(|it| it == anchor)
+    }
+}
+
 /// Runs all documentation checks and reports every problem.
 pub fn check() -> Result<()> {
     let root = workspace_root();
     let documents = list_documents(&root)?;
     let mut problems = Vec::new();
+    let mut anchors = Anchors::default();
     for name in &documents {
         let text = read_document(&root, name)?;
-        let found = link_problems(&root, name, &text);
+        let found = link_problems(&root, name, &text, &mut anchors);
         problems.extend(found.into_iter().map(|problem| format!("{name}:{problem}")));
     }
     for name in PATH_CHECKED_DOCUMENTS {
@@ -89,7 +105,7 @@ fn read_document(root: &Path, name: &str) -> Result<String> {
     std::fs::read_to_string(root.join(name)).with_context(|| format!("cannot read {name}"))
 }
 
-fn link_problems(root: &Path, name: &str, text: &str) -> Vec<String> {
+fn link_problems(root: &Path, name: &str, text: &str, anchors: &mut Anchors) -> Vec<String> {
     let folder = root
         .join(name)
         .parent()
@@ -106,13 +122,11 @@ fn link_problems(root: &Path, name: &str, text: &str) -> Vec<String> {
             } else {
                 folder.join(path)
             };
-            if !target.exists() {
+            let Ok(target) = target.canonicalize() else {
                 return Some(format!("{}: the link to {} is broken", link.line, link.text));
-            }
+            };
             let has_anchor = !anchor.is_empty() && target.extension().is_some_and(|e| e == "md");
-            let anchor_exists = !has_anchor
-                || std::fs::read_to_string(&target)
-                    .is_ok_and(|text| markdown::anchors(&text).iter().any(|known| known == anchor));
+            let anchor_exists = !has_anchor || anchors.contains(target, anchor);
             (!anchor_exists).then(|| format!("{}: no heading matches the anchor in {}", link.line, link.text))
         })
         .collect()
@@ -195,7 +209,7 @@ mod tests {
         std::fs::write(folder.path().join("other.md"), "# One Heading\n").expect("the file can be written");
         let text = "[a](other.md) [b](other.md#one-heading) [c](https://example.org/x)\n[d](gone.md)\n[e](other.md#two)\n[f](#here)\n# Here\n";
         std::fs::write(folder.path().join("this.md"), text).expect("the file can be written");
-        let found = link_problems(folder.path(), "this.md", text);
+        let found = link_problems(folder.path(), "this.md", text, &mut Anchors::default());
         assert_eq!(
             found,
             [

@@ -1,5 +1,6 @@
-//! A minimal Markdown reader for the documentation checks: links, code spans, headings and tables. It skips
-//! fenced blocks and does no I/O.
+//! Extracts links, code spans, headings and tables from Markdown for the documentation checks. It does no I/O.
+
+use pulldown_cmark::{Event, LinkType, OffsetIter, Options, Parser, Tag, TagEnd};
 
 /// A piece of text with its 1-based line number.
 #[derive(Debug, PartialEq, Eq)]
@@ -8,81 +9,76 @@ pub struct Span {
     pub text: String,
 }
 
-/// The lines outside fenced code blocks, with their numbers.
-fn prose_lines(markdown: &str) -> impl Iterator<Item = (usize, &str)> {
-    let mut fence: Option<&str> = None;
-    markdown.lines().enumerate().filter_map(move |(index, line)| {
-        let trimmed = line.trim_start();
-        let marker = ["```", "~~~"]
-            .into_iter()
-            .find(|marker| trimmed.starts_with(marker));
-        match (fence, marker) {
-            (None, Some(marker)) => fence = Some(marker),
-            (Some(open), Some(marker)) if open == marker => fence = None,
-            (None, None) => return Some((index + 1, line)),
-            _ => {}
-        }
-        None
-    })
-}
-
-/// Targets of `[text](target)`, as written.
-pub fn links(markdown: &str) -> Vec<Span> {
-    let mut found = Vec::new();
-    for (line, text) in prose_lines(markdown) {
-        let text = without_code(text);
-        let mut rest = text.as_str();
-        while let Some(start) = rest.find("](") {
-            rest = &rest[start + 2..];
-            let Some(end) = rest.find(')') else { break };
-            // A title may follow the target.
-            let target = rest[..end].split_whitespace().next().unwrap_or("");
-            found.push(Span {
-                line,
-                text: target.trim_matches(['<', '>']).to_owned(),
-            });
-            rest = &rest[end..];
+impl Span {
+    fn new(markdown: &str, offset: usize, text: &str) -> Self {
+        Self {
+            line: line_at(markdown, offset),
+            text: text.to_owned(),
         }
     }
-    found
 }
 
-/// The text between single backticks.
+fn events(markdown: &str) -> OffsetIter<'_> {
+    Parser::new_ext(markdown, Options::ENABLE_TABLES).into_offset_iter()
+}
+
+fn line_at(markdown: &str, offset: usize) -> usize {
+    markdown[..offset].matches('\n').count() + 1
+}
+
+/// The targets of links and images, except for email addresses in angle brackets.
+pub fn links(markdown: &str) -> Vec<Span> {
+    events(markdown)
+        .filter_map(|(event, range)| match event {
+            Event::Start(Tag::Link {
+                link_type: LinkType::Email,
+                ..
+            }) => None,
+            Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
+                Some(Span::new(markdown, range.start, &dest_url))
+            }
+            _ => None,
+        })
+        .collect()
+}
+
+/// The text of inline code.
 pub fn code_spans(markdown: &str) -> Vec<Span> {
-    prose_lines(markdown)
-        .flat_map(|(line, text)| {
-            text.split('`').skip(1).step_by(2).map(move |span| Span {
-                line,
-                text: span.to_owned(),
-            })
+    events(markdown)
+        .filter_map(|(event, range)| match event {
+            Event::Code(code) => Some(Span::new(markdown, range.start, &code)),
+            _ => None,
         })
         .collect()
 }
 
 /// The anchors generated from headings.
 pub fn anchors(markdown: &str) -> Vec<String> {
-    prose_lines(markdown)
-        .filter(|(_, line)| line.starts_with('#'))
-        .map(|(_, line)| slug(line.trim_start_matches('#').trim()))
-        .collect()
+    let (mut anchors, mut text) = (Vec::new(), String::new());
+    for (event, _) in events(markdown) {
+        match event {
+            Event::Start(Tag::Heading { .. }) => text.clear(),
+            Event::Text(part) | Event::Code(part) => text.push_str(&part),
+            Event::End(TagEnd::Heading(_)) => anchors.push(slug(&text)),
+            _ => {}
+        }
+    }
+    anchors
 }
 
-/// The cells of every table row, excluding separator rows.
+/// The line and the cells of every table row, including headers. A cell keeps its markup.
 pub fn table_rows(markdown: &str) -> Vec<(usize, Vec<String>)> {
-    prose_lines(markdown)
-        .filter_map(|(line, text)| {
-            let inner = text.trim().strip_prefix('|')?.strip_suffix('|')?;
-            let cells: Vec<String> = inner.split('|').map(|cell| cell.trim().to_owned()).collect();
-            let is_separator = cells
-                .iter()
-                .all(|cell| cell.chars().all(|c| c == '-' || c == ':'));
-            (!is_separator).then_some((line, cells))
-        })
-        .collect()
-}
-
-fn without_code(line: &str) -> String {
-    line.split('`').step_by(2).collect::<Vec<_>>().join("`")
+    let (mut rows, mut cells) = (Vec::new(), Vec::new());
+    for (event, range) in events(markdown) {
+        match event {
+            Event::Start(Tag::TableCell) => cells.push(markdown[range].trim().to_owned()),
+            Event::End(TagEnd::TableHead | TagEnd::TableRow) => {
+                rows.push((line_at(markdown, range.start), std::mem::take(&mut cells)));
+            }
+            _ => {}
+        }
+    }
+    rows
 }
 
 fn slug(heading: &str) -> String {
@@ -100,11 +96,16 @@ mod tests {
 
     #[test]
     fn links_inside_code_are_ignored() {
-        let text = "a [b](c.md) and [d](<e.md> \"t\")\n`[x](y)`\n```\n[z](z.md)\n```\n[f](g.md#h)";
+        let text = "a [b](c.md) and [d](<e.md> \"t\")\n`[x](y)`\n```\n[z](z.md)\n```\n![f](g.png) <i@example.org>\n[j](k.md#l)";
         let targets: Vec<_> = links(text).into_iter().map(|f| (f.line, f.text)).collect();
         assert_eq!(
             targets,
-            [(1, "c.md".into()), (1, "e.md".into()), (6, "g.md#h".into())]
+            [
+                (1, "c.md".into()),
+                (1, "e.md".into()),
+                (6, "g.png".into()),
+                (7, "k.md#l".into())
+            ]
         );
     }
 
@@ -125,12 +126,12 @@ mod tests {
 
     #[test]
     fn rows_of_tables_are_read_without_their_separators() {
-        let rows = table_rows("| id | state |\n| --- | :-: |\n| A1 | works |\n");
+        let rows = table_rows("| id | state |\n| --- | :-: |\n| `A1` | a \\| b |\n");
         assert_eq!(
             rows,
             [
                 (1, vec!["id".into(), "state".into()]),
-                (3, vec!["A1".into(), "works".into()])
+                (3, vec!["`A1`".into(), r"a \| b".into()])
             ]
         );
     }

@@ -249,8 +249,8 @@ const D: &str = "DDD-0001";
 
     #[test]
     fn a_histogram_series_counts_as_its_histogram() {
-        let page = "| `shanraq_a_seconds` | |\n\nrate(shanraq_a_seconds_bucket[5m]), shanraq_b_sum\n";
+        let page = "| metric | |\n| --- | --- |\n| `shanraq_a_seconds` | |\n\nrate(shanraq_a_seconds_bucket[5m]), shanraq_b_sum\n";
         let found = differences(page, &set(&["shanraq_a_seconds"]), metric_names);
-        assert_eq!(found, [":3: shanraq_b_sum is not in the source"]);
+        assert_eq!(found, [":5: shanraq_b_sum is not in the source"]);
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::money::{StoredTransfer, TransactionStatus};
 use crate::{Client, Request, RequestError};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::collections::VecDeque;
@@ -111,11 +112,11 @@ impl EventStream {
 }
 
 fn append_parameter(path: &mut String, name: &str, value: &str) {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b',');
     path.extend(["&", name, "="]);
-    for byte in value.bytes() {
-        match byte.is_ascii_alphanumeric() || b"-._,".contains(&byte) {
-            true => path.push(char::from(byte)),
-            false => path.push_str(&format!("%{byte:02X}")),
-        }
-    }
+    path.extend(utf8_percent_encode(value, ESCAPED));
 }

@@ -4,6 +4,7 @@
 
 use crate::Record;
 use aws_lc_rs::digest::{Context, SHA256};
+use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -28,13 +29,9 @@ impl Document {
             hash.update(part.as_bytes());
             hash.update(&[0]);
         }
-        let mut id = String::with_capacity(32);
-        for byte in &hash.finish().as_ref()[..16] {
-            let _ = write!(id, "{byte:02x}");
-        }
         Self {
             index: format!("{INDEX_PREFIX}-{}", record.timestamp.strftime("%Y.%m.%d")),
-            id,
+            id: HEXLOWER.encode(&hash.finish().as_ref()[..16]),
             source: record.to_json(),
         }
     }

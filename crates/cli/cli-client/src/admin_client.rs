@@ -10,6 +10,7 @@ use crate::response::{Page, Response};
 use anyhow::{Context, Error, Result, anyhow};
 use connect::http::{self, HttpError, HttpRequest, HttpResponse, Options};
 use connect::{Address, Tls, Token};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -331,12 +332,12 @@ pub fn print_warnings(response: &Value) {
     }
 }
 
-/// Percent-encodes a name for use as a URL path segment.
+/// Percent-encodes a name for use as a URL path segment or a query value.
 pub fn encode_path_segment(name: &str) -> String {
-    let is_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"._-@+".contains(&byte);
-    name.bytes()
-        .fold(String::new(), |path, byte| match is_safe(byte) {
-            true => path + char::from(byte).encode_utf8(&mut [0; 4]),
-            false => path + &format!("%{byte:02X}"),
-        })
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'-')
+        .remove(b'@');
+    utf8_percent_encode(name, ESCAPED).to_string()
 }

@@ -15,10 +15,7 @@ const PAGE_RECORDS_MAX: usize = 1_000;
 /// Builds a query string from the parameters that have a value.
 pub fn query_string(parameters: &[(&str, Option<String>)]) -> String {
     let encode = |(name, value): &(&str, Option<String>)| {
-        Some(format!(
-            "{name}={}",
-            encode_path_segment(value.as_ref()?).replace('+', "%2B")
-        ))
+        Some(format!("{name}={}", encode_path_segment(value.as_ref()?)))
     };
     parameters.iter().filter_map(encode).collect::<Vec<_>>().join("&")
 }

@@ -35,17 +35,8 @@ fn runbook_commands() -> Vec<(String, String)> {
     commands
 }
 
-/// Splits a line into words as a shell would. Only double quotes are supported.
 fn split_words(line: &str) -> Vec<String> {
-    let mut words = Vec::new();
-    for (index, part) in line.split('"').enumerate() {
-        if index % 2 == 1 {
-            words.push(part.to_owned());
-        } else {
-            words.extend(part.split_whitespace().map(str::to_owned));
-        }
-    }
-    words
+    shlex::split(line).unwrap_or_else(|| panic!("`{line}` ends within a quotation or an escape"))
 }
 
 #[test]

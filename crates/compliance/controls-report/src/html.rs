@@ -1,6 +1,7 @@
 //! Renders a report as one HTML page that loads nothing and runs no script.
 
 use crate::Report;
+use maud::html;
 
 const HEAD: &str = r#"<!doctype html>
 <html lang="en">
@@ -29,40 +30,24 @@ impl Report {
     /// The report as a self-contained page. All text is escaped, because a report may come from the network.
     #[must_use]
     pub fn to_html(&self) -> String {
-        let mut page = HEAD.to_owned();
-        page += &format!(
-            "<p>{}</p>\n<p>{}</p>\n",
-            escape(&self.summary()),
-            escape(&self.disclaimer)
-        );
-        page += "<h2>Controls</h2>\n<table>\n";
-        page +=
-            "<thead><tr><th>Control</th><th>Status</th><th>Evidence</th><th>Requirements</th></tr></thead>\n";
-        for control in &self.controls {
-            page += &format!(
-                "<tr><th scope=\"row\">{}<code>{}</code></th><td class=\"{status}\">{status}</td><td>{}</td><td>{}</td></tr>\n",
-                escape(&control.title),
-                escape(&control.id),
-                escape(&control.evidence),
-                escape(&control.requirements_text()),
-                status = control.status.name(),
-            );
-        }
-        page += "</table>\n<h2>The bank's own duties</h2>\n<ul>\n";
-        for duty in &self.duties {
-            page += &format!(
-                "<li><b>{}:</b> {}</li>\n",
-                escape(&duty.framework),
-                escape(&duty.text)
-            );
-        }
-        page + "</ul>\n</body>\n</html>\n"
+        let content = html! {
+            p { (self.summary()) }
+            p { (self.disclaimer) }
+            h2 { "Controls" }
+            table {
+                thead { tr { th { "Control" } th { "Status" } th { "Evidence" } th { "Requirements" } } }
+                @for control in &self.controls {
+                    tr {
+                        th scope="row" { (control.title) code { (control.id) } }
+                        td class=(control.status.name()) { (control.status.name()) }
+                        td { (control.evidence) }
+                        td { (control.requirements_text()) }
+                    }
+                }
+            }
+            h2 { "The bank's own duties" }
+            ul { @for duty in &self.duties { li { b { (duty.framework) ":" } " " (duty.text) } } }
+        };
+        format!("{HEAD}{}\n</body>\n</html>\n", content.into_string())
     }
-}
-
-/// Escapes the content of an element.
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
 }

@@ -3,6 +3,7 @@
 use crate::catalog::Catalog;
 use crate::pack::{height_to_name, parse_height};
 use crate::{ArchiveError, CompletenessRecord, Store};
+use data_encoding::HEXLOWER;
 use journal::{BlockHash, BlockReader, Head, Header};
 use ledger::{Height, TimestampNs};
 
@@ -67,7 +68,7 @@ pub fn ledger_name(blocks: &dyn BlockReader) -> Result<String, ArchiveError> {
 
 /// The abbreviated form of a hash that object names use.
 pub(crate) fn short_hash(hash: BlockHash) -> String {
-    hash.0[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&hash.0[..8])
 }
 
 pub(crate) fn is_short_hash(text: &str) -> bool {

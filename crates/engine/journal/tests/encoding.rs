@@ -11,6 +11,7 @@ use journal::{
 use ledger::*;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
+use storage::hex;
 
 fn edge_biased_number(max: u128) -> impl Strategy<Value = u128> {
     prop_oneof![2 => Just(0), 2 => 0..=max.min(300), 1 => Just(max), 1 => 0..=max]
@@ -555,10 +556,6 @@ fn an_epoch_block_under_newer_rules_is_readable_by_older_binaries() {
     rules_1_draft.set_rules_version(1);
     rules_1_draft.push(TimestampNs(6), &command, &outcome);
     assert_eq!(versions_of(&rules_1_draft), (1, 1));
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Encrypts a body that no draft would produce, and returns the decoder's error.

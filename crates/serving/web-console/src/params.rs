@@ -4,6 +4,7 @@ use axum::body::Bytes;
 use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// No page has a form with nearly as many fields.
 pub(crate) const FIELDS_MAX: usize = 5_000;
@@ -69,8 +70,12 @@ impl<S: Send + Sync> FromRequest<S> for Params {
 
 /// Encodes text as one path segment or query value.
 pub(crate) fn encode(text: &str) -> String {
-    let encoded: String = form_urlencoded::byte_serialize(text.as_bytes()).collect();
-    encoded.replace('+', "%20")
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'*')
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// Appends the parameters that are not empty to a path.

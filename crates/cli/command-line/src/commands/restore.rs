@@ -214,10 +214,9 @@ fn restore(args: &RestoreArgs) -> Result<()> {
 
 /// A word as a shell needs it.
 fn quoted(word: &str) -> String {
-    match word.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
+    shlex::try_quote(word)
+        .expect("an argument has no zero byte")
+        .into_owned()
 }
 
 /// What the operator must still do before clients connect.

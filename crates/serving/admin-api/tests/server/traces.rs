@@ -218,7 +218,7 @@ async fn a_slow_forwarded_request_yields_one_trace_with_ordered_stages() {
     {
         spans.push(next_span(&mut exported).await);
     }
-    let to_hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let to_hex = |bytes: &[u8]| data_encoding::HEXLOWER.encode(bytes);
     assert!(spans.iter().all(|it| to_hex(&it.span.trace_id) == trace));
     assert!(spans.iter().all(|it| it.span.trace_state == "bank=1"));
     let children = |parent_id: &[u8]| {

@@ -7,6 +7,7 @@ use crate::service::page::{self, Kind};
 use crate::service::time;
 use axum::http::{HeaderMap, header};
 use ledger::{Code, LedgerId, TimestampNs};
+use percent_encoding::percent_decode_str;
 use std::borrow::Cow;
 
 fn number(name: &str, text: &str, max: u128) -> Result<u128, ApiError> {
@@ -93,23 +94,12 @@ pub fn flag(name: &str, text: Option<&str>) -> Result<bool, ApiError> {
 
 /// Decodes percent escapes. A plus sign is kept, so that RFC 3339 offsets need no escaping.
 fn percent_decode(text: &str) -> Option<Cow<'_, str>> {
-    if !text.contains('%') {
-        return Some(Cow::Borrowed(text));
+    // The library would keep a malformed escape as it is.
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(is_escape) {
+        return None;
     }
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&first, tail)) = rest.split_first() {
-        rest = tail;
-        if first != b'%' {
-            bytes.push(first);
-            continue;
-        }
-        let (hex_digits, tail) = tail.split_at_checked(2)?;
-        let digit = |b: u8| char::from(b).to_digit(16).and_then(|d| u8::try_from(d).ok());
-        bytes.push(digit(hex_digits[0])? << 4 | digit(hex_digits[1])?);
-        rest = tail;
-    }
-    String::from_utf8(bytes).ok().map(Cow::Owned)
+    percent_decode_str(text).decode_utf8().ok()
 }
 
 /// The query parameters for listing an account's transfers.
@@ -257,7 +247,9 @@ mod tests {
         let error_for = |text| account_transfers_query(Some(text)).unwrap_err().to_string();
         assert_eq!(error_for("limt=5"), "limt: is not a known parameter");
         assert_eq!(error_for("limit=5&limit=5"), "limit: is given twice");
-        assert_eq!(error_for("limit=%zz"), "limit: has invalid percent-encoding");
+        for query in ["limit=%zz", "limit=5%", "limit=%3", "limit=%%35", "limit=%ff"] {
+            assert_eq!(error_for(query), "limit: has invalid percent-encoding");
+        }
         assert!(error_for("debits=false&credits=false").starts_with("debits: at least one"));
         assert!(error_for("limit=0").starts_with("limit: limit must be"));
         assert!(error_for("timestamp_min=2&timestamp_max=1").starts_with("timestamp_min: "));

@@ -30,7 +30,7 @@ pub struct SteadyArgs {
     pub address: String,
     /// CA bundle for verifying the server.
     #[arg(long)]
-    pub authorities: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
     /// File containing the API key.
     #[arg(long)]
     pub key_file: Option<PathBuf>,
@@ -168,7 +168,7 @@ pub async fn run(args: &SteadyArgs, input: impl BufRead, mut report: impl FnMut(
 
 async fn connect(args: &SteadyArgs) -> Result<Client> {
     let key = args.key_file.as_deref().map(Secret::from_file).transpose()?;
-    crate::state_reader::connect(&args.address, args.authorities.as_deref(), key).await
+    crate::state_reader::connect(&args.address, args.ca_file.as_deref(), key).await
 }
 
 async fn write_transfers(

@@ -267,7 +267,7 @@ impl TestCluster {
         ]);
         command
             .arg(&self.commands.program)
-            .args(["migrate", "--from", &source_url]);
+            .args(["node", "migrate", "--from", &source_url]);
         command
             .arg("--from-password-file")
             .arg(config.join("writer.password"));
@@ -275,7 +275,8 @@ impl TestCluster {
         command.args(["--durability", "standbys", "--standbys", &names.join(",")]);
         capture(command.arg("--to").arg(copy)).context("copying the journal")?;
         let mut command = tooling::binary::isolated(&self.commands.program);
-        let output = capture(command.args(["verify", "--dir"]).arg(copy)).context("verifying the copy")?;
+        let output =
+            capture(command.args(["node", "verify", "--dir"]).arg(copy)).context("verifying the copy")?;
         std::fs::remove_dir_all(copy)?;
         Ok(output.trim().to_owned())
     }

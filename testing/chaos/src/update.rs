@@ -43,7 +43,7 @@ impl Update {
         let url = format!("postgresql://shanraq_owner@{primary_address}:5432/shanraq");
         for schema in ["journal", "projection"] {
             let mut migrate = tooling::binary::isolated(&self.new.program);
-            migrate.args([schema, "migrate", "--url", &url, "--password-file"]);
+            migrate.args(["node", schema, "migrate", "--url", &url, "--password-file"]);
             capture(migrate.arg(self.old.directory.join("secrets/owner")))?;
         }
         Ok(())

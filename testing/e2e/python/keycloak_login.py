@@ -70,7 +70,7 @@ class Ledger:
 
     def set_issuer(self, keycloak: Keycloak, options: str = "") -> None:
         self.run(
-            f"issuer set bank --url {keycloak.url}/realms/bank --client ledger --secret-file secret "
+            f"access issuer set bank --url {keycloak.url}/realms/bank --client ledger --secret-file secret "
             f"--redirect {self.url}/login/bank/back --scope profile --name-claim preferred_username "
             f"--create-users --roles-claim groups --role /tills=teller {options}"
         )
@@ -137,7 +137,7 @@ def check_with_new_node(binary: str, keycloak: Keycloak) -> None:
         ledger.run("access init --key-file data/keys")
         for account in (1, 2):
             ledger.run(f"account create --id {account} --ledger 1 --code 1")
-        ledger.run("policy apply policy.cedar")
+        ledger.run("access policy apply policy.cedar")
         check(browser, ledger, keycloak)
 
 

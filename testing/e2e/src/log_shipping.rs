@@ -43,7 +43,7 @@ pub fn run_test(options: &Options) -> Result<()> {
     let store = LogStore::install(folder.join("store"))?;
     let running_store = store.start()?;
     let address = format!("http://127.0.0.1:{PORT}");
-    run(binary::isolated(&program).args(["logs", "prepare", "--to", &address]))?;
+    run(binary::isolated(&program).args(["monitor", "logs", "prepare", "--to", &address]))?;
     start_with_store(&cluster, &address)?;
     let result = run_outage(options, &cluster, &store, running_store);
     // Stop the cluster even if the test failed.
@@ -60,7 +60,7 @@ fn run_outage(
     store: &LogStore,
     running: RunningStore,
 ) -> Result<RunningStore> {
-    cluster.run("config set log.level=debug --why test")?;
+    cluster.run("config set log.level=debug --reason test")?;
     run_load(cluster)?;
     println!("stopping the log store for {} minutes", options.minutes);
     drop(running);
@@ -107,6 +107,7 @@ fn run_load(cluster: &Cluster) -> Result<()> {
     );
     let mut command = cluster.as_administrator();
     command.args([
+        "tools",
         "bench",
         "--workload",
         "calls",

@@ -27,11 +27,12 @@ impl SecuredNode {
             capture(
                 command
                     .env("SHANRAQ_KEY_FILE", folder.path().join("administrator"))
-                    .env("SHANRAQ_AUTHORITIES", folder.path().join("tls/authorities.pem")),
+                    .env("SHANRAQ_CA_FILE", folder.path().join("tls/authorities.pem")),
             )
         };
-        run(&["pki", "init"])?;
+        run(&["cluster", "pki", "init"])?;
         run(&[
+            "cluster",
             "pki",
             "issue",
             "bank",
@@ -45,23 +46,24 @@ impl SecuredNode {
         let configuration = folder.path().join("node.toml");
         fs::write(
             &configuration,
-            "[tls]\nauthorities = \"tls/authorities.pem\"\ncertificate = \"tls/certificate.pem\"\nkey = \"tls/key.pem\"\n",
+            "[tls]\nca_file = \"tls/authorities.pem\"\ncertificate = \"tls/certificate.pem\"\nkey = \"tls/key.pem\"\n",
         )?;
         let node = Node::start_with(shanraq, &configuration)?;
         let (address, key_file) = (format!("https://{}", node.address), node.key_file());
         let key_file = key_file.to_string_lossy();
         run(&["access", "init", "--key-file", &key_file, "--address", &address])?;
         run(&[
+            "access",
             "user",
             "add",
             "shop",
-            "--program",
+            "--service-account",
             "--role",
             "accountant",
             "--address",
             &address,
         ])?;
-        let key = run(&["key", "add", "shop", "--address", &address])?;
+        let key = run(&["access", "key", "add", "shop", "--address", &address])?;
         fs::write(folder.path().join("shop"), key)?;
         Ok(Self { node, folder })
     }

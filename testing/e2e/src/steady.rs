@@ -43,7 +43,7 @@ impl SteadyLoad {
         endpoint: &Endpoint<'_>,
     ) -> Result<Self> {
         checks.args(["steady", "--clients", &clients.to_string()]);
-        checks.args(["--address", endpoint.address, "--authorities"]);
+        checks.args(["--address", endpoint.address, "--ca-file"]);
         checks.arg(endpoint.ca_file);
         if workload == Workload::Read {
             checks.arg("--read");

@@ -163,7 +163,7 @@ impl Node {
         Ok(child)
     }
 
-    /// Runs `shanraq verify` on the node's files and returns its output.
+    /// Runs `shanraq node verify` on the node's files and returns its output.
     pub fn verify(&self) -> Result<String> {
         self.verify_at(&self.data_directory)
     }
@@ -179,7 +179,7 @@ impl Node {
     fn verify_at(&self, directory: &Path) -> Result<String> {
         let output = capture(
             crate::binary::isolated(&self.binary)
-                .args(["verify", "--json", "--dir"])
+                .args(["node", "verify", "--json", "--dir"])
                 .arg(directory),
         )?;
         Ok(output.trim().to_owned())

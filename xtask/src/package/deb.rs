@@ -52,11 +52,13 @@ pub fn build(shanraq: &Path, sbom: &Path, revision: &str) -> Result<PathBuf> {
 
 /// Generates the manual pages and shell completions.
 fn generate_docs(shanraq: &Path, staging: &Path) -> Result<()> {
-    run(Command::new(shanraq).arg("man").arg(staging.join("man")))?;
+    run(Command::new(shanraq)
+        .args(["tools", "man"])
+        .arg(staging.join("man")))?;
     let completions = staging.join("completions");
     fs::create_dir(&completions)?;
     for (shell, file) in SHELLS {
-        let script = capture(Command::new(shanraq).args(["completion", shell]))?;
+        let script = capture(Command::new(shanraq).args(["tools", "completion", shell]))?;
         fs::write(completions.join(file), script)?;
     }
     Ok(())

@@ -143,7 +143,7 @@ impl Service {
         let mut service = Self(command.spawn()?);
         let deadline = Instant::now() + TIMEOUT;
         let mut health = root.command("shanraq");
-        health.args(["health", "--ready", "--config", CONFIG_FILE]);
+        health.args(["node", "health", "--ready", "--config", CONFIG_FILE]);
         while let Err(error) = capture(&mut health) {
             if let Some(status) = service.0.try_wait()? {
                 bail!("the node exited with {status}");

@@ -24,7 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The runtime settings that `shanraq cluster restore` reapplies.
 pub const SETTINGS_FILE_NAME: &str = "settings.toml";
 
-/// The cluster, and the options that are passed on to `shanraq restore`.
+/// The cluster, and the options that are passed on to `shanraq backup restore`.
 pub struct ClusterRestoreOptions<'a> {
     /// The topology file, with `secrets` next to it.
     pub topology: &'a Path,
@@ -82,7 +82,9 @@ pub fn run(options: &ClusterRestoreOptions<'_>, progress: &dyn Fn(&str)) -> Resu
         postgres_url(shard, &secrets, "shanraq_writer", &servers)
     };
     let mut restore_command = current_exe_command()?;
-    restore_command.args(["restore", "--from"]).args(archive);
+    restore_command
+        .args(["backup", "restore", "--from"])
+        .args(archive);
     restore_command.arg("--key-file").arg(secrets.join("ledger-keys"));
     restore_command.args(["--to", &writer_url(&shards[0]), "--separate-shards"]);
     // The nodes have the store, and this command reads it only for a replay list.
@@ -137,7 +139,7 @@ fn prepare_shard(
     );
     let migrate_command = |schema: &str, owner_url: &str| -> Result<Command> {
         let mut command = current_exe_command()?;
-        command.args([schema, "migrate", "--url", owner_url, "--password-file"]);
+        command.args(["node", schema, "migrate", "--url", owner_url, "--password-file"]);
         command.arg(secrets.join("owner"));
         Ok(command)
     };
@@ -286,7 +288,6 @@ pub fn current_exe_command() -> Result<Command> {
     // These variables configure clients. The cluster's own certificates are next to its topology.
     for name in [
         "SHANRAQ_CA_FILE",
-        "SHANRAQ_AUTHORITIES",
         "SHANRAQ_CERTIFICATE",
         "SHANRAQ_CERTIFICATE_KEY",
     ] {
@@ -298,8 +299,11 @@ pub fn current_exe_command() -> Result<Command> {
 /// Runs one step. The child process prints its own output and errors.
 pub fn run_step(command: &mut Command) -> Result<()> {
     let status = command.status()?;
-    let step = command.get_args().take(2).map(|word| word.to_string_lossy());
-    let step = step.collect::<Vec<_>>().join(" ");
+    let step = command.get_args().map(|word| word.to_string_lossy());
+    let step = step
+        .take_while(|word| !word.starts_with('-'))
+        .collect::<Vec<_>>()
+        .join(" ");
     ensure!(status.success(), "`shanraq {step}` failed");
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! Prepares the database at every start of a local cluster, before the ledger's processes run: sets the role
 //! passwords from the secrets directory, then migrates the journal and projection schemas as their owner.
 //!
-//! The steps run on the primary's host, using `psql`, `shanraq journal migrate` and `shanraq projection
-//! migrate`. Like any other commit, theirs wait for the synchronous standbys without a timeout.
+//! The steps run on the primary's host, using `psql`, `shanraq node journal migrate` and `shanraq node
+//! projection migrate`. Like any other commit, theirs wait for the synchronous standbys without a timeout.
 
 use crate::LocalCluster;
 use rollout::ClusterError;

@@ -102,7 +102,11 @@ impl<'a> ExternalDatabases<'a> {
         let mut output = String::new();
         for shard in self.topology.shards() {
             let mut command = self.command([kind.as_str(), "migrate"], "owner", shard.own_shard());
-            output += &run_to_completion(&mut command, &format!("shanraq {} migrate", kind.as_str()), &[])?;
+            output += &run_to_completion(
+                &mut command,
+                &format!("shanraq node {} migrate", kind.as_str()),
+                &[],
+            )?;
         }
         Ok(output)
     }
@@ -112,10 +116,10 @@ impl<'a> ExternalDatabases<'a> {
             .server
             .url(&format!("shanraq_{login}"), shard, self.secrets_dir);
         let mut command = Command::new(self.program);
-        command.args(words).arg("--url").arg(url);
+        command.arg("node").args(words).arg("--url").arg(url);
         command.arg("--password-file").arg(self.secrets_dir.join(login));
         // These are meant for the ledger's API, and would replace the database's CA.
-        for name in ["CA_FILE", "AUTHORITIES", "CERTIFICATE", "CERTIFICATE_KEY"] {
+        for name in ["CA_FILE", "CERTIFICATE", "CERTIFICATE_KEY"] {
             command.env_remove(format!("SHANRAQ_{name}"));
         }
         command

@@ -14,7 +14,7 @@
 //! - Major upgrades of the database: `postgres_upgrade/`. Third-party versions: `versions.rs`.
 //! - Replacing pods: `pods/replacement.rs`. The Helm chart's jobs: `helm/setup.rs`.
 //! - Refused Helm releases: `helm/record.rs`. Rotating their secrets: `helm/setup/rotation.rs`.
-//! - The checks of `shanraq doctor`: `doctor/`.
+//! - The checks of `shanraq node doctor`: `doctor/`.
 
 mod announcement;
 mod apply;

@@ -53,6 +53,7 @@ pub fn migration_args(
 ) -> Vec<String> {
     let server = socket_address(primary, topology.ports.postgres);
     let mut arguments = vec![
+        "node".to_owned(),
         kind.as_str().to_owned(),
         "migrate".to_owned(),
         "--url".to_owned(),
@@ -62,10 +63,7 @@ pub fn migration_args(
     ];
     if topology.tls != Some(TlsMode::Off) {
         let authorities = secrets_dir.join(OPERATOR_CERT_DIR).join("authorities.pem");
-        arguments.extend([
-            "--authorities".to_owned(),
-            authorities.to_string_lossy().into_owned(),
-        ]);
+        arguments.extend(["--ca-file".to_owned(), authorities.to_string_lossy().into_owned()]);
     }
     arguments
 }
@@ -74,6 +72,7 @@ pub fn migration_args(
 /// shard in the shared layout.
 pub fn shard_migration_args(shard: &Topology, primary: &Host, kind: SetupKind) -> Vec<String> {
     vec![
+        "node".to_owned(),
         kind.as_str().to_owned(),
         "migrate".to_owned(),
         format!("--socket={}", primary.directories.run.display()),

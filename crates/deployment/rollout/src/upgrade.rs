@@ -27,7 +27,7 @@ binary="$1.migrating"
 trap "rm -f $binary" EXIT
 cat > "$binary"
 chmod 755 "$binary"
-runuser --user postgres -- "$binary" "$2" migrate --socket "$3" --port "$4" ${5:+--shard "$5"}"#;
+runuser --user postgres -- "$binary" node "$2" migrate --socket "$3" --port "$4" ${5:+--shard "$5"}"#;
 
 /// An upgrade of a cluster, with its timeouts.
 pub struct Upgrade<'a> {
@@ -124,7 +124,7 @@ impl Upgrade<'_> {
                     let args = migration_args(self.topology, primary, self.secrets_dir, kind);
                     run_to_completion(
                         Command::new(self.new_binary).args(&args),
-                        &args[..2].join(" "),
+                        &args[..3].join(" "),
                         &[],
                     )?
                 }

@@ -1,4 +1,4 @@
-//! The table of third-party versions, which the manual, `shanraq doctor` and `shanraq cluster status` share.
+//! The table of third-party versions, which the manual, `shanraq node doctor` and `shanraq cluster status` share.
 
 use Component::{Alertmanager, Debian, Etcd, Haproxy, Patroni, Postgres, Prometheus};
 use Support::{Defective, NoDate, Until};

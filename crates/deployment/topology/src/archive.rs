@@ -77,7 +77,7 @@ impl Archive {
         }
     }
 
-    /// The URL, followed by the options with which `backup` and `restore` reach the store.
+    /// The URL, followed by the options with which the `backup` commands reach the store.
     #[must_use]
     pub fn command_line_args(&self) -> Vec<OsString> {
         let text = |value: &Option<String>| value.clone().map(OsString::from);
@@ -89,7 +89,7 @@ impl Archive {
             ("--role-arn", text(&self.role_arn)),
             ("--web-identity-token-file", path(&self.web_identity_token_file)),
             ("--sts-endpoint", text(&self.sts_endpoint)),
-            ("--store-authorities", path(&self.authorities)),
+            ("--store-ca-file", path(&self.authorities)),
             ("--proxy", text(&self.proxy)),
         ];
         let mut args = vec![OsString::from(&self.url)];

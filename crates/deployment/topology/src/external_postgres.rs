@@ -95,7 +95,7 @@ impl ExternalPostgres {
         )
     }
 
-    /// The arguments of `shanraq journal maintain` that select a host's database.
+    /// The arguments of `shanraq node journal maintain` that select a host's database.
     pub(crate) fn maintenance_args(&self, host: &Host) -> Vec<String> {
         let config = &host.directories.config;
         vec![

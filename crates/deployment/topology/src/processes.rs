@@ -128,6 +128,7 @@ pub fn process_spec(
         }
         ProcessKind::Maintenance if topology.postgres.is_some() => {
             let mut arguments = [
+                "node",
                 "journal",
                 "maintain",
                 "--every",
@@ -161,12 +162,16 @@ pub fn process_spec(
             (&programs.shanraq, arguments, topology.node_user().as_str())
         }
         ProcessKind::Projection => {
-            let mut arguments = ["projection", "run", "--config"].map(str::to_owned).to_vec();
+            let mut arguments = ["node", "projection", "run", "--config"]
+                .map(str::to_owned)
+                .to_vec();
             arguments.push(config_path(crate::render::PROJECTION_FILE));
             (&programs.shanraq, arguments, topology.node_user().as_str())
         }
         ProcessKind::Maintenance => {
-            let mut arguments = ["journal", "maintain", "--socket"].map(str::to_owned).to_vec();
+            let mut arguments = ["node", "journal", "maintain", "--socket"]
+                .map(str::to_owned)
+                .to_vec();
             arguments.push(path_string(&host.directories.run));
             arguments.extend(["--port".to_owned(), topology.ports.postgres.to_string()]);
             arguments.extend(["--every", MAINTENANCE_INTERVAL_S, "--log-format", "ecs"].map(str::to_owned));
@@ -178,7 +183,7 @@ pub fn process_spec(
             }
             if manager != ServiceManager::Supervisor {
                 // The local supervisor does this step itself and waits for it.
-                arguments.push("--fill-log".to_owned());
+                arguments.push("--preallocate-wal".to_owned());
             }
             if topology.isolate_nodes {
                 let data = path_string(&host.directories.postgres());
@@ -317,6 +322,7 @@ fn monitoring_spec(
                 kind,
                 program: topology.programs.shanraq.clone(),
                 arguments: vec![
+                    "monitor".to_owned(),
                     "probe".to_owned(),
                     "--config".to_owned(),
                     config_path(render::PROBE_FILE),
@@ -328,7 +334,9 @@ fn monitoring_spec(
             };
         }
         ProcessKind::LogReader => {
-            let mut arguments = ["logs", "serve", "--config"].map(str::to_owned).to_vec();
+            let mut arguments = ["monitor", "logs", "serve", "--config"]
+                .map(str::to_owned)
+                .to_vec();
             arguments.push(config_path(render::LOG_READER_FILE));
             if manager == ServiceManager::Systemd {
                 arguments.push("--journal".to_owned());

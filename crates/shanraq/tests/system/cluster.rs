@@ -199,7 +199,7 @@ impl Cluster {
         let mut new_binary = std::fs::read(harness::binary::path()).unwrap();
         new_binary.extend(b"another build");
         let broken_binary =
-            b"#!/bin/sh\n[ \"$1\" = --version ] && exec echo shanraq 0.0.0\n[ \"$2\" = migrate ] && echo already\n";
+            b"#!/bin/sh\n[ \"$1\" = --version ] && exec echo shanraq 0.0.0\n[ \"$3\" = migrate ] && echo already\n";
         let upgrade = |name: &str, program: &[u8], timeout_s: &str| {
             let path = programs.path().join(name);
             std::fs::write(&path, program).unwrap();

@@ -28,7 +28,7 @@ spec:
             {{- range until (int (.Values.shards | default 1)) }}
             - name: shard-{{ . }}
               {{- include "shanraq.containerSettings" (list $ nil 10 128) | nindent 14 }}
-              command: [/usr/bin/shanraq, journal, maintain]
+              command: [/usr/bin/shanraq, node, journal, maintain]
               args:
                 - "--url=postgresql://shanraq_owner@{{ join "," $external.hosts }}/shanraq{{ if . }}_{{ . }}{{ end }}{{ with $external.serverName }}?sslmode=verify-full&sslrootcert=/external-postgres/postgres-ca.pem&sslservername={{ . }}{{ end }}"
                 - --password-file=/external-postgres/owner

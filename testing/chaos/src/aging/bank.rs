@@ -230,7 +230,7 @@ impl Bank {
     pub fn restore(&self, options: &str) -> Running {
         let started = Instant::now();
         let output = self.environment.run_offline(&format!(
-            "restore --test --from file://{} --key-file data/keys --key-store key-store --to restored {options}",
+            "backup restore --test --from file://{} --key-file data/keys --key-store key-store --to restored {options}",
             self.path("archive").display()
         ));
         assert_eq!(output.code, 0, "{output:#?}");
@@ -248,7 +248,7 @@ impl Bank {
     /// Books transfers and one sample, and returns the transfers per second.
     pub fn load(&mut self, node: &Running, transfers: u64, requests: Requests) -> f64 {
         let line = format!(
-            "bench --json --workload payments --address {} --key-file {} --seed {} --accounts {} \
+            "tools bench --json --workload payments --address {} --key-file {} --seed {} --accounts {} \
              --transfers {transfers} --request-transfers {} --named-percent {}",
             node.admin.address,
             node.admin.key_file().expect("authentication is on").display(),
@@ -319,7 +319,7 @@ impl Bank {
             found
         };
         let transfers = look_up("transfers", &self.sample_ids);
-        let trial_balance = node.admin.run("trial-balance --json").json()[0].take();
+        let trial_balance = node.admin.run("ledger trial-balance --json").json()[0].take();
         assert_eq!(trial_balance["balanced"], true);
         let count = trial_balance["accounts"]
             .as_u64()

@@ -21,8 +21,8 @@ impl Database {
             servers.primary.port
         );
         for line in [
-            format!("journal migrate --partition-heights {partition_heights} --url {url}"),
-            format!("journal maintain --allow-pruning-after 1s --url {url}"),
+            format!("node journal migrate --partition-heights {partition_heights} --url {url}"),
+            format!("node journal maintain --allow-pruning-after 1s --url {url}"),
         ] {
             run_checked(
                 shanraq()

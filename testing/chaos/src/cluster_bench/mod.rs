@@ -30,7 +30,7 @@ const POSTGRES_TUNING: &str = "'shared_buffers', 'effective_cache_size', 'mainte
 
 #[derive(clap::Args)]
 pub struct Options {
-    /// The release binary whose `shanraq bench` generates the load.
+    /// The release binary whose `shanraq tools bench` generates the load.
     #[arg(long, value_name = "BINARY")]
     load: PathBuf,
     /// Number of transfers in `batch-random`, or in the sustained load.
@@ -224,6 +224,7 @@ impl<'a> ClusterBench<'a> {
         let mut command = tooling::binary::isolated(&self.options.load);
         command
             .args([
+                "tools",
                 "bench",
                 "--json",
                 "--workload",

@@ -45,7 +45,7 @@ pub struct Report {
     pub killed_while_starting: u32,
     /// The longest startup time.
     pub slowest_start: Duration,
-    /// The output of `shanraq verify --json`.
+    /// The output of `shanraq node verify --json`.
     pub verify_output: String,
 }
 

@@ -62,7 +62,7 @@ pub struct Report {
     pub rejected: u64,
     /// History rows at the end.
     pub rows: u64,
-    /// The output of `shanraq verify --json`.
+    /// The output of `shanraq node verify --json`.
     pub verify_output: String,
 }
 

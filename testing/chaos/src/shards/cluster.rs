@@ -128,7 +128,14 @@ impl Deployment for ShardedCluster {
                 let address = format!("{scheme}{}", self.addresses()[0]);
                 let mut command = self.0.commands.as_administrator();
                 command
-                    .args(["shard", "--address", &address, "move", &shard.to_string()])
+                    .args([
+                        "cluster",
+                        "shard",
+                        "--address",
+                        &address,
+                        "move",
+                        &shard.to_string(),
+                    ])
                     .envs(self.ca_file().map(|file| ("SHANRAQ_CA_FILE", file)));
                 return capture(&mut command).map(drop);
             }

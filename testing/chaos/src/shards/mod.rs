@@ -175,6 +175,7 @@ async fn check_restore(
     eventually("the archive", async || {
         let mut restore = tooling::binary::isolated(binary);
         restore.args([
+            "backup",
             "restore",
             "--test",
             "--at",

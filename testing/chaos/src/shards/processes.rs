@@ -65,6 +65,7 @@ impl Deployment for Processes {
         for number in 1..SHARDS {
             self.start_next()?;
             let arguments = [
+                "cluster",
                 "shard",
                 "--address",
                 &self.nodes[0].address,

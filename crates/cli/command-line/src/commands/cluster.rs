@@ -44,7 +44,6 @@ enum Action {
     },
     Preflight(super::preflight::ClusterPreflightArgs),
     Install(InstallArgs),
-    #[command(alias = "keep")]
     Bundle(ClusterBundleArgs),
     Restore(ClusterRestoreArgs),
     RestoreEtcd(RestoreEtcdArgs),
@@ -87,7 +86,7 @@ enum Action {
         /// Host name.
         host: String,
         /// Add the host back to the pools.
-        #[arg(long, alias = "back")]
+        #[arg(long)]
         undo: bool,
     },
     /// Switch over to another writer after finishing in-flight requests. Clients see a pause, and may have to reconnect and retry.

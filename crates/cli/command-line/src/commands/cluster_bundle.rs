@@ -20,10 +20,10 @@ pub struct ClusterBundleArgs {
     #[command(flatten)]
     place: EtcdArgs,
     /// Number of shares to split the recovery key into, one per person.
-    #[arg(long, alias = "people", default_value_t = 1)]
+    #[arg(long, default_value_t = 1)]
     shares: u8,
     /// Number of shares required to decrypt the bundle. Default: all.
-    #[arg(long, alias = "needed")]
+    #[arg(long)]
     threshold: Option<u8>,
     /// The ledger to use, if the archive holds several.
     #[arg(long)]

@@ -92,13 +92,13 @@ struct ChangeArgs {
     #[command(flatten)]
     place: EtcdArgs,
     /// Reason for the change, recorded in the history.
-    #[arg(long, alias = "why")]
+    #[arg(long)]
     reason: String,
     /// Apply the change without two-person approval. While approval is on, this opens a case.
     #[arg(long)]
     emergency: bool,
     /// Author of the change, recorded in the history as given. Default: user@host.
-    #[arg(long, alias = "who")]
+    #[arg(long)]
     author: Option<String>,
     /// Seconds to wait for all nodes to apply the change.
     #[arg(long, default_value_t = 5)]

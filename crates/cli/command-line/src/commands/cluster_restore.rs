@@ -30,7 +30,7 @@ pub struct ClusterRestoreArgs {
     #[arg(long)]
     ledger: Option<String>,
     /// The timeline to restore, if the ledger has been restored before.
-    #[arg(long, alias = "line")]
+    #[arg(long)]
     timeline: Option<String>,
     /// Write everything booked after the restore target to this new file, for `shanraq transfer replay`.
     #[arg(long, value_name = "FILE")]

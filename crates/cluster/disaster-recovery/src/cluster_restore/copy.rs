@@ -41,7 +41,7 @@ fn migrate(source: &Path, target: &Path, options: &[&str]) -> Result<()> {
         }
         let mut command = current_exe_command()?;
         command
-            .arg("migrate")
+            .args(["node", "migrate"])
             .args(options)
             .args(durability_args(&cluster));
         command.arg(format!("--shard={}", from.own_shard()));

@@ -1,4 +1,4 @@
-//! The procedures of `shanraq region`. They work through the global etcd, so they need no running node.
+//! The procedures of `shanraq cluster region`. They work through the global etcd, so they need no running node.
 
 mod control;
 mod delegated;

@@ -226,6 +226,7 @@ fn read_tail(
     let topology = &control.topology;
     let command = [
         topology.programs.shanraq.display().to_string(),
+        "cluster".to_owned(),
         "region".to_owned(),
         "salvage".to_owned(),
         format!("--socket={}", host.directories.run.display()),

@@ -132,6 +132,7 @@ impl Release {
             return Ok(());
         }
         let command = [
+            "node",
             "keys",
             "rewrap",
             "--offline",

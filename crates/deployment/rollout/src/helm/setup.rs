@@ -413,9 +413,13 @@ pub(super) fn write_file(path: &Path, text: &str) -> Result<(), ClusterError> {
 
 /// This crate knows neither the schemas nor the rules, so it leaves them to the commands that do.
 pub(super) fn run_own_binary(args: &[String]) -> Result<String, ClusterError> {
+    let words = args
+        .iter()
+        .map(String::as_str)
+        .take_while(|word| !word.starts_with('-'));
     run_to_completion(
         Command::new("/proc/self/exe").args(args),
-        &format!("shanraq {} {}", args[0], args[1]),
+        &format!("shanraq {}", words.collect::<Vec<_>>().join(" ")),
         &[],
     )
 }

@@ -116,7 +116,7 @@ create_standby() {
 set_passwords() { sql "$staging_port" postgres --file "$config/passwords.sql"; }
 
 migrate() {
-    "$shanraq" migrate --json --key-file "$config/ledger-keys" --from-password-file "$config/writer.password" \
+    "$shanraq" node migrate --json --key-file "$config/ledger-keys" --from-password-file "$config/writer.password" \
         --to-password-file "$config/writer.password" "$@"
 }
 

@@ -168,7 +168,7 @@ impl<'a> Servers<'a> {
         })
     }
 
-    /// Runs `shanraq migrate` from the live servers to the staging primary, on a host that has the ledger's keys.
+    /// Runs `shanraq node migrate` from the live servers to the staging primary, on a host that has the ledger's keys.
     pub fn migrate(&self, primary: &Host, options: &[&str]) -> Result<(), ClusterError> {
         if self.topology.shard_count() == 1 {
             return self.migrate_database(primary, &self.topology.database_name(), options);

@@ -94,9 +94,10 @@ set -e
     ];
     for (schema, _) in schemas.into_iter().filter(|(_, is_needed)| *is_needed) {
         let shanraq = topology.programs.shanraq.display();
-        text += &format!("{shanraq} {schema} migrate --socket {socket} --port {port}\n");
+        text += &format!("{shanraq} node {schema} migrate --socket {socket} --port {port}\n");
         for shard in topology.borrowing_shards() {
-            text += &format!("{shanraq} {schema} migrate --socket {socket} --port {port} --shard {shard}\n");
+            text +=
+                &format!("{shanraq} node {schema} migrate --socket {socket} --port {port} --shard {shard}\n");
         }
     }
     text

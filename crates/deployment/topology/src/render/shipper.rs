@@ -1,7 +1,7 @@
 //! Renders rsyslog's configuration, which ships the logs of a host's services to the store in `[logs]`.
 //!
 //! Delivery is at least once, whichever process crashes: a file's offset is saved only after its lines are
-//! queued, the queue is on disk, and lines leave it only when `shanraq logs deliver` confirms that the store
+//! queued, the queue is on disk, and lines leave it only when `shanraq monitor logs deliver` confirms that the store
 //! has them. A line delivered twice becomes one document. rsyslog's own `omelasticsearch` (8.2302) is
 //! unsuitable: it drops whole batches when the store is not ready or rejects the password, and it cannot mark
 //! lines as permanently rejected.
@@ -108,10 +108,10 @@ include(file=\"{}\")
     )
 }
 
-/// The `shanraq logs deliver` command line. It contains no secret.
+/// The `shanraq monitor logs deliver` command line. It contains no secret.
 fn deliver_command(topology: &Topology, host: &Host, store: &LogStore) -> String {
     let mut command = format!(
-        "{} logs deliver --host {} --to {} --refused {}",
+        "{} monitor logs deliver --host {} --to {} --refused {}",
         topology.programs.shanraq.display(),
         host.name,
         store.to,
@@ -119,7 +119,7 @@ fn deliver_command(topology: &Topology, host: &Host, store: &LogStore) -> String
     );
     let files = [
         ("credentials-file", &store.credentials_file),
-        ("authorities", &store.authorities),
+        ("ca-file", &store.authorities),
     ];
     for (name, file) in files {
         if let Some(file) = file {

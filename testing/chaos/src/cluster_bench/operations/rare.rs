@@ -142,7 +142,7 @@ fn lose_transfers(cluster: &mut Cluster, client: &Client, archive: &Path) -> Res
     }
     let (last, archive, folder) = (LOST_TRANSFERS + 1, archive.display(), cluster.path().display());
     let restore_all = format!(
-        "restore --test --after-transfer {last} --from file://{archive} --key-file {folder}/secrets/ledger-keys --to {folder}/copy"
+        "backup restore --test --after-transfer {last} --from file://{archive} --key-file {folder}/secrets/ledger-keys --to {folder}/copy"
     );
     harness::wait::eventually(|| client.run(&restore_all).code == 0);
     cluster.stop();

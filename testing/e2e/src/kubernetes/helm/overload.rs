@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 const SERVED_PERCENT_MIN: f64 = 80.0;
-const LOAD: &str = "bench --json --workload real-payments --variant overload --seconds 120 --accounts 100000 --transfers 200000";
+const LOAD: &str = "tools bench --json --workload real-payments --variant overload --seconds 120 --accounts 100000 --transfers 200000";
 
 pub(super) fn run(release: &Release) -> Result<()> {
     let store = ObjectStore::start(release.machine, &[ACCESS_KEY])?;

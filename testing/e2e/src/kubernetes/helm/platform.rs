@@ -198,7 +198,13 @@ fn check_shipped_logs(release: &Release, folder: &Path) -> Result<()> {
     machine.spawn("opensearch", store)?;
     machine.wait_until("the log store is prepared", || {
         let mut prepare = machine.command_inside(&release.binaries.shanraq);
-        capture(prepare.args(["logs", "prepare", &format!("--to=http://127.0.0.1:{PORT}")])).map(drop)
+        capture(prepare.args([
+            "monitor",
+            "logs",
+            "prepare",
+            &format!("--to=http://127.0.0.1:{PORT}"),
+        ]))
+        .map(drop)
     })?;
     let mut proxy = machine.command_inside("haproxy");
     proxy.args(["-db", "-f"]).arg(folder.join("haproxy.cfg"));

@@ -4,5 +4,5 @@
 set -e
 # The connection string that Patroni gives is not used: it may carry a password, and a command line is public.
 /usr/lib/postgresql/15/bin/psql -X -q -v ON_ERROR_STOP=1 -h /run/shanraq -p 5432 -U postgres -d postgres -f /etc/shanraq/roles.sql
-/usr/bin/shanraq journal migrate --socket /run/shanraq --port 5432
-/usr/bin/shanraq projection migrate --socket /run/shanraq --port 5432
+/usr/bin/shanraq node journal migrate --socket /run/shanraq --port 5432
+/usr/bin/shanraq node projection migrate --socket /run/shanraq --port 5432

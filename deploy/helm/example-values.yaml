@@ -55,6 +55,7 @@ archive:
   privateCa: true
 
 autoscaling: { enabled: true, minReaders: 1, planner: { mode: act, time_zone: Asia/Almaty } }
+verticalAutoscaler: { enabled: true }
 
 monitoring:
   enabled: true

@@ -105,7 +105,7 @@ enum Task {
     CatchUp,
     /// Stop a cluster's OpenSearch under load, and check that no log line is lost or duplicated. Requires root.
     Logs(log_shipping::Options),
-    /// Deploy on a local Kubernetes, kill pods under load, and check the ledger. Requires root.
+    /// Install and operate the Helm chart on a local Kubernetes, under load. Requires root.
     Kubernetes(kubernetes::Options),
     /// Run the reference deployment through a lost region, its rejoin, a switchover and an upgrade. Requires root.
     Reference(suite::Options),

@@ -7,9 +7,6 @@ use tooling::binary;
 use tooling::process::{capture, run, workspace_root};
 use tooling::{conda, python};
 
-/// The output of `shanraq cluster render`. It excludes the KEDA and vertical autoscaler objects, which the
-/// end-to-end test checks against the real controllers.
-const MANIFEST_FILE: &str = "deploy/kubernetes/workloads.yaml";
 const CHART: &str = "deploy/helm/shanraq";
 /// The default values, values that turn every feature on, and those with regions.
 const VALUES_FILES: [&str; 3] = [
@@ -18,14 +15,13 @@ const VALUES_FILES: [&str; 3] = [
     "deploy/reference/values.yaml",
 ];
 /// The API groups of other projects, whose schemas the validator lacks.
-const CUSTOM_GROUPS: [&str; 2] = ["apiVersion: keda.sh/", "apiVersion: monitoring.coreos.com/"];
+const CUSTOM_GROUPS: [&str; 3] = [
+    "apiVersion: autoscaling.k8s.io/",
+    "apiVersion: keda.sh/",
+    "apiVersion: monitoring.coreos.com/",
+];
 /// The oldest version that the manual supports, and the version of the end-to-end test.
 const KUBERNETES_VERSIONS: [&str; 2] = ["1.30", "1.34"];
-
-pub fn check() -> Result<()> {
-    validate(&workspace_root().join(MANIFEST_FILE))?;
-    lint_playbook()
-}
 
 pub fn lint_workflows() -> Result<()> {
     let programs = conda::ACTIONLINT
@@ -101,7 +97,7 @@ fn validate(file: &Path) -> Result<()> {
     })
 }
 
-fn lint_playbook() -> Result<()> {
+pub fn lint_playbook() -> Result<()> {
     let programs = python::MANIFESTS.ensure_installed()?.join("bin");
     let home = tempfile::tempdir()?;
     let mut lint = Command::new(programs.join("ansible-lint"));

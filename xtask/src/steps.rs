@@ -74,8 +74,8 @@ pub enum Step {
     Simulate,
     /// Validate the dashboards against Grafana's types.
     Dashboards,
-    /// Lint the Ansible playbook, and validate the rendered Kubernetes objects.
-    Manifests,
+    /// Lint the Ansible playbook.
+    Playbook,
     /// Lint the Helm chart, and validate its objects.
     Chart,
     /// Lint the GitHub workflows.
@@ -171,7 +171,7 @@ impl Step {
             Self::Crates => (INTEGRATION, Lane::Background, TOOLS, 30),
             Self::Simulate => (INTEGRATION, Lane::Background, BUILD, 40),
             Self::Dashboards => (INTEGRATION, Lane::Background, TOOLS, 60),
-            Self::Manifests => (INTEGRATION, Lane::Background, TOOLS, 60),
+            Self::Playbook => (INTEGRATION, Lane::Background, TOOLS, 60),
             Self::Chart => (INTEGRATION, Lane::Background, BUILD_AND_TOOLS, 40),
             Self::Workflows => (INTEGRATION, Lane::Background, TOOLS, 20),
             Self::Sbom => (INTEGRATION, Lane::Background, NOTHING, 400),
@@ -248,7 +248,7 @@ impl Step {
                 schemathesis::run(&options)
             }
             Self::Dashboards => dashboards::check(),
-            Self::Manifests => manifests::check(),
+            Self::Playbook => manifests::lint_playbook(),
             Self::Clients => clients::run(),
             Self::Libraries => libraries::run(),
             Self::Aging => aging::run_small(),

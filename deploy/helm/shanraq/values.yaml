@@ -240,6 +240,10 @@ autoscaling:
   # Further keys of the topology's [autoscale] table, such as `mode: act`. Empty: KEDA follows the load alone.
   planner: {}
 
+# Recommends CPU and memory requests for each role, and changes no pod. Needs the Vertical Pod Autoscaler's recommender.
+verticalAutoscaler:
+  enabled: false
+
 # Needs the Prometheus Operator.
 monitoring:
   enabled: false

@@ -19,11 +19,10 @@ TABLE = Path("docs/reference/deployment-forms.md")
 HEADER = """# Deployment forms
 
 `testing/e2e/deployment-forms/check.py` generates this table. "Yes" means that the feature is rendered, and that pods mount the files
-that it names. On hosts, you copy those files. A refusal names the setting shown. Manifests mount no CA bundle for
-[outbound connections](outbound.md) and no credential for a [key provider](../how-to/manage-data-keys.md).
+that it names. On hosts, you copy those files. A refusal names the setting shown.
 
-| Feature | Hosts | Helm | Manifests |
-| --- | --- | --- | --- |
+| Feature | Hosts | Helm |
+| --- | --- | --- |
 """
 # A setting in a TOML or YAML file, or an option, whose value is a file to read.
 FILE_SETTING = re.compile(r"""(?:file|authorities|certificate|key|config|query-path)(?: ?[=:] ?|",")["']?(/[\w./-]+)""")
@@ -71,15 +70,8 @@ def on_hosts(feature, folder):
     if "role" in feature:
         return "".join(path.read_text() for path in Path(feature["role"]).glob("*/*"))
     groups = {"server": {"count": 3, "roles": ["etcd", "postgres", "node", "balancer"]}}
-    groups |= feature.get("groups", {}) | feature.get("host_groups", {})
+    groups |= feature.get("groups", {})
     return "".join(render_topology(feature.get("topology", {}), groups, folder))
-
-
-def in_manifests(feature, folder):
-    groups = {role: {"count": 3} for role in ["etcd", "postgres", "node"]}
-    groups |= feature.get("groups", {}) | feature.get("pod_groups", {})
-    settings = {**feature.get("topology", {}), "kubernetes": {"image": "localhost/shanraq:1", **feature.get("kubernetes", {})}}
-    return check_pods(parse("\n---\n".join(render_topology(settings, groups, folder))))
 
 
 def in_chart(feature, folder):
@@ -152,8 +144,6 @@ def cell(feature, form):
             named = [setting for setting in feature.get("refusals", []) if setting in str(refusal)]
             assert named, f"the refusal names no expected setting: {refusal}"
             return f"Refused: `{named[0]}`"
-    if form is in_manifests and feature.get("absent_in_manifests"):
-        return "No"
     assert feature["evidence"] in text, f"{feature['evidence']} is silently absent"
     return "Yes"
 
@@ -162,7 +152,7 @@ def main():
     table = HEADER
     for name, feature in yaml.safe_load(Path(__file__).with_name("features.yaml").read_text()).items():
         cells = []
-        for form in (on_hosts, in_chart, in_manifests):
+        for form in (on_hosts, in_chart):
             try:
                 cells.append(cell(feature, form))
             except AssertionError as error:

@@ -1,12 +1,11 @@
 # The rows of docs/reference/deployment-forms.md. Each has:
-#   topology, kubernetes: keys of cluster.toml, and of its [kubernetes] table
-#   groups, host_groups, pod_groups: further hosts in both forms, or in one. A group's name is its default role.
+#   topology: keys of cluster.toml
+#   groups: further hosts. A group's name is its default role.
 #   values: the chart's values. Default: `topology`.
 #   evidence: text that the rendered files must have
 #   refusals: the settings that a refusal may name
 Archive:
   topology: { archive: &archive { url: "s3://bank/main", endpoint: "https://127.0.0.1:9000" } }
-  kubernetes: { archive_secret: archive }
   values: { archive: { settings: *archive, secret: archive, privateCa: true } }
   evidence: s3://bank/main
 SQL projection:
@@ -21,7 +20,6 @@ SQL projection on a separate server:
       { hosts: &books ["localhost:6543"], database: books, user: projector, password_file: /etc/books/password, authorities: /etc/books/ca.pem,
         owner: { user: shanraq_owner, password_file: /etc/books/owner } }
   groups: { projection: {} }
-  kubernetes: { projection_secret: books }
   values:
     shards: 2
     projection: { replicas: 1 }
@@ -31,7 +29,6 @@ Erasure, with keys in Vault:
   topology: { privacy: { key_store: &store "https://127.0.0.1:8200/accounts/main", vault_token_file: /etc/vault/token } }
   values: { reader: { replicas: 1 }, privacy: { keyStore: *store, auth: kubernetes, role: ledger, secret: vault, privateCa: true } }
   evidence: /accounts/main
-  refusals: [privacy.vault_token_file]
 Erasure, with keys in a directory:
   topology: { privacy: { key_store: /mnt/keys } }
   evidence: /mnt/keys
@@ -42,26 +39,21 @@ Webhooks and traces:
   evidence: "[webhooks]"
 Autoscaling planner:
   topology: { autoscale: { reads_per_node: 100 } }
-  groups: { reader: {} }
-  host_groups: { monitor: {} }
+  groups: { reader: {}, monitor: {} }
   values: &planner { reader: { replicas: 1 }, autoscaling: { enabled: true, planner: { mode: act } } }
   evidence: "[autoscale.policy]"
 Probe and incidents: &monitoring
   groups: { monitor: {} }
-  kubernetes: { prometheus: &prometheus "https://127.0.0.1:9090" }
-  values: { monitoring: { enabled: true, prometheus: *prometheus, secret: monitoring, bearerToken: true, privateCa: true } }
+  values: { monitoring: { enabled: true, prometheus: &prometheus "https://127.0.0.1:9090", secret: monitoring, bearerToken: true, privateCa: true } }
   evidence: "[incidents]"
 Disk and PostgreSQL alerts:
   <<: *monitoring
   evidence: prometheus-postgres-exporter
-  # No setting asks for them, so none can be refused.
-  absent_in_manifests: true
 Shards on one PostgreSQL:
   topology: { shard_layout: shared }
   groups: { added: { count: 3, shard: 1, roles: [node] } }
   values: { <<: *planner, shards: 2 }
   evidence: "[shard]"
-  refusals: [kubernetes]
 Regions:
   topology: { regions: [{ name: east }, { name: west }, { name: third, kind: witness }] }
   groups:
@@ -70,7 +62,6 @@ Regions:
     third: { region: third, roles: [global-etcd] }
     server: { count: 3, region: east, roles: [etcd, postgres, node] }
     partner: { count: 3, region: west, roles: [etcd, postgres, node] }
-  pod_groups: { etcd: { count: 0 }, postgres: { count: 0 }, node: { count: 0 } }
   values:
     <<: *planner
     shards: 2
@@ -86,20 +77,15 @@ Regions:
         - { name: third, kind: witness, network: 203.0.113.0/24 }
       peers: [{ podSelector: {} }]
   evidence: "[cluster.regions]"
-  refusals: [regions]
 External PostgreSQL:
   topology: { postgres: { external: &external { hosts: ["localhost:6543"], durability: provider } } }
-  host_groups: { server: { count: 3, roles: [etcd, node, balancer] } }
-  pod_groups: { postgres: { count: 0 } }
+  groups: { server: { count: 3, roles: [etcd, node, balancer] } }
   values: { platformUser: true, postgres: { external: { <<: *external, secret: database } } }
   evidence: localhost:6543
-  refusals: [postgres.external]
 SQL pooler:
   groups: { pooler: { roles: [pooler, balancer] } }
-  pod_groups: { pooler: {} }
   values: { pooler: { replicas: 1 }, projection: { replicas: 1 }, monitoring: { enabled: true, prometheus: "http://127.0.0.1:9090" } }
   evidence: pgbouncer.ini
-  refusals: [roles, pooler]
 pgBackRest:
   topology: { pgbackrest: { repository: /mnt/backups } }
   evidence: /mnt/backups
@@ -112,11 +98,8 @@ Log shipping:
   topology: { logs: { to: "https://127.0.0.1:9200" } }
   values: { logs: { url: "https://127.0.0.1:9200", secret: log-store, login: true, privateCa: true } }
   evidence: rsyslogd
-  refusals: [logs]
 Card vault:
   role: deploy/ansible/roles/shanraq_cards
-  pod_groups: { cards: {} }
   chart: shanraq-cards
   values: { databaseUrl: "postgresql://cards@127.0.0.1/cards", monitoring: { enabled: true } }
   evidence: cards.toml
-  refusals: [roles]

@@ -60,13 +60,7 @@ pub enum Suite {
     PostgresUpgrade,
     /// Move a cluster from Debian 12 to Debian 13.
     DebianUpgrade,
-    /// Deploy on Kubernetes.
-    Kubernetes,
-    /// Run the nodes on Kubernetes, with PostgreSQL and etcd on dedicated hosts.
-    KubernetesMachines,
-    /// Scale readers on Kubernetes through a load ramp.
-    KubernetesPlanner,
-    /// Install, upgrade and roll back the Helm chart.
+    /// Install, fail over, scale, upgrade and roll back the Helm chart.
     Helm,
     /// Run the reference deployment.
     Reference,
@@ -129,8 +123,7 @@ impl Suite {
             Self::Recovery => &[CHAOS, HOSTS, Under(&["docs/how-to/etcd-snapshots.md", "docs/runbooks/rebuild.md"])],
             Self::PostgresUpgrade => &[CHAOS, HOSTS, Under(&["docs/how-to/upgrade-postgresql.md"])],
             Self::DebianUpgrade => &[CHAOS, HOSTS, Under(&["docs/how-to/upgrade-debian.md", "docs/how-to/upgrade-postgresql.md"])],
-            Self::KubernetesMachines => &[CHAOS, HOSTS, DEPLOYMENT],
-            Self::Kubernetes | Self::KubernetesPlanner | Self::Helm | Self::Reference => &[CHAOS, E2E, DEPLOYMENT],
+            Self::Helm | Self::Reference => &[CHAOS, E2E, DEPLOYMENT],
         }
     }
 
@@ -166,11 +159,8 @@ impl Suite {
             Self::HostRegions => &["host-regions"],
             Self::Ansible => &["ansible"],
             Self::Recovery => &["recovery"],
-            Self::Helm => &["kubernetes", "--helm"],
+            Self::Helm => &["kubernetes"],
             Self::Reference => &["reference"],
-            Self::Kubernetes => &["kubernetes"],
-            Self::KubernetesMachines => &["kubernetes", "--machines"],
-            Self::KubernetesPlanner => &["kubernetes", "--planner"],
             Self::PostgresUpgrade => &["postgres-upgrade"],
             Self::DebianUpgrade => &["debian-upgrade"],
             Self::Logs => &["logs"],

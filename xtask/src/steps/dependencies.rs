@@ -56,7 +56,7 @@ impl Step {
             Self::Clients => &[BuildSettings, API, E2E, Under(&["testing/e2e/clients/"])],
             Self::Dashboards => &[Under(&["deploy/", "testing/e2e/python/"])],
             Self::Workflows => &[Under(&[".github/"])],
-            Self::Manifests => &[Under(&["deploy/"])],
+            Self::Playbook => &[Under(&["deploy/ansible/"])],
             Self::Chart => &[BuildSettings, Under(&["deploy/", "crates/deployment/", "crates/cli/command-line/",
                 "testing/e2e/deployment-forms/", "docs/reference/deployment-forms.md"])],
         }
@@ -78,7 +78,7 @@ impl Step {
             | Self::Documents
             | Self::Crates
             | Self::Dashboards
-            | Self::Manifests
+            | Self::Playbook
             | Self::Workflows
             | Self::Sbom
             | Self::Doctests => Ok(()),

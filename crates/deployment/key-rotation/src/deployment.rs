@@ -3,10 +3,10 @@
 use connect::{Secret, Token};
 use rollout::data_keys::{KeyHolder, PodKeys, key_holders};
 use rollout::http::Endpoint;
-use rollout::{ClusterError, HostManager, PodRollout};
-use std::path::PathBuf;
+use rollout::{ClusterError, HostManager};
+use std::path::{Path, PathBuf};
 use storage::{FileSystem, KeyFile, KeyRing, KeyState, StoredKey, member_proofs};
-use topology::KEYS_FILE;
+use topology::{KEYS_FILE, Topology};
 
 /// The processes of one ledger.
 pub trait Deployment {
@@ -96,27 +96,23 @@ impl Deployment for PodKeys<'_> {
     }
 }
 
-/// A cluster, which receives the key file and the monitoring key through a rollout.
+/// A cluster on hosts, which receives the key file and the monitoring key through a rollout.
 pub struct Cluster<'a> {
-    /// The topology and the secrets, and how pods are replaced if the cluster is on Kubernetes.
-    pub rollout: PodRollout<'a>,
+    pub topology: &'a Topology,
+    pub secrets_dir: &'a Path,
     pub host_manager: &'a dyn HostManager,
 }
 
 impl Deployment for Cluster<'_> {
     fn key_file(&self) -> PathBuf {
-        self.rollout.secrets_dir.join(KEYS_FILE)
+        self.secrets_dir.join(KEYS_FILE)
     }
 
     fn holders(&self) -> Result<Vec<KeyHolder>, ClusterError> {
-        key_holders(self.rollout.topology, self.rollout.secrets_dir)
+        key_holders(self.topology, self.secrets_dir)
     }
 
     fn distribute(&self, progress: &mut dyn FnMut(&str)) -> Result<(), ClusterError> {
-        let (topology, secrets_dir) = (self.rollout.topology, self.rollout.secrets_dir);
-        match topology.kubernetes {
-            Some(_) => self.rollout.run(progress).map(drop),
-            None => rollout::roll_out(topology, secrets_dir, self.host_manager, progress).map(drop),
-        }
+        rollout::roll_out(self.topology, self.secrets_dir, self.host_manager, progress).map(drop)
     }
 }

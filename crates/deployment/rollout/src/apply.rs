@@ -6,7 +6,7 @@
 
 use crate::announcement::Announcement;
 use crate::credentials::operator_token;
-use crate::data_keys::{ReportError, wait_until_loaded};
+use crate::data_keys::wait_until_loaded;
 use crate::etcd_access::{EtcdAccess, endpoint_error, requires_auth};
 use crate::health_check::{HealthChecker, REQUEST_TIMEOUT};
 use crate::http::{self, Endpoint};
@@ -53,7 +53,7 @@ pub(crate) struct Rollout<'a> {
 /// `progress`. Returns false if nothing changed.
 ///
 /// # Errors
-/// The secrets are missing, another change must come first, a host is unreachable, or a service does not
+/// The topology has pods, the secrets are missing, another change must come first, a host is unreachable, or a service does not
 /// become healthy in time.
 pub fn roll_out(
     topology: &Topology,
@@ -61,25 +61,7 @@ pub fn roll_out(
     host_manager: &dyn HostManager,
     progress: ProgressCallback<'_>,
 ) -> Result<bool, ClusterError> {
-    roll_out_with(
-        topology,
-        secrets_dir,
-        host_manager,
-        &|_, _, _| Ok(false),
-        progress,
-    )
-}
-
-/// Like [`roll_out`], with a callback that updates the Kubernetes pods. The callback runs after the machines,
-/// which pods log in to, have been updated, and before etcd's stale users are removed.
-pub fn roll_out_with(
-    topology: &Topology,
-    secrets_dir: &Path,
-    host_manager: &dyn HostManager,
-    update_pods: &dyn Fn(&Topology, &Secrets, ProgressCallback<'_>) -> Result<bool, ClusterError>,
-    progress: ProgressCallback<'_>,
-) -> Result<bool, ClusterError> {
-    topology.require_manifest_support()?;
+    topology.require_no_pods()?;
     let _lock = lock_secrets_dir(secrets_dir)?;
     let mut topology = topology.clone();
     let (secrets, _) = Secrets::open_for(&mut topology, secrets_dir, SystemTime::now())?;
@@ -131,7 +113,6 @@ pub fn roll_out_with(
     for (host, _) in &rollout.staged_files {
         host_manager.finish(host)?;
     }
-    let is_changed = update_pods(&topology, &secrets, progress)? || is_changed;
     if requires_auth(&topology) {
         if rollout.enables_etcd_auth {
             progress("enabling etcd authentication");
@@ -180,15 +161,9 @@ impl Observed for Rollout<'_> {
         self.checker.is_writer(host, &self.tls_before)
     }
 
-    fn needs_restart(&self, host: &Host, kind: ProcessKind, files: &[PathBuf]) -> bool {
-        if kind == ProcessKind::Patroni {
-            // A running Patroni may not have loaded its password, and would be locked out.
-            return self.enables_etcd_auth && self.etcd_of(host).is_none();
-        }
-        // Earlier releases read the key file only at startup.
-        let holder = self.checker.key_holder(host, kind, &self.tls_before);
-        let holder = holder.filter(|_| files.iter().any(|file| file == Path::new(KEYS_FILE)));
-        holder.is_some_and(|holder| matches!(holder.report(), Err(ReportError::Unsupported)))
+    fn needs_restart(&self, host: &Host, kind: ProcessKind) -> bool {
+        // A running Patroni may not have loaded its password, and would be locked out.
+        kind == ProcessKind::Patroni && self.enables_etcd_auth && self.etcd_of(host).is_none()
     }
 }
 
@@ -273,8 +248,7 @@ impl<'a> Rollout<'a> {
         }
         let file = KeyFile::parse(&secrets.ledger_keys);
         let file = file.map_err(|problem| ClusterError::damaged(Path::new(KEYS_FILE), problem))?;
-        let mut holders = self.checker.key_holders(&self.tls_after);
-        holders.retain(|holder| !matches!(holder.report(), Err(ReportError::Unsupported)));
+        let holders = self.checker.key_holders(&self.tls_after);
         wait_until_loaded(&holders, &file, HEALTH_TIMEOUT)
     }
 

@@ -4,7 +4,7 @@ use crate::ClusterError;
 use crate::apply::ProgressCallback;
 use crate::health_check::HealthChecker;
 use crate::http::{self, Endpoint};
-use crate::pods::replacement::poll_until;
+use crate::polling::poll_until;
 use connect::Tls;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -135,7 +135,7 @@ impl KeyReport {
 }
 
 /// The nodes and projections on a cluster's machines. Pods are left out, because they load the key file when
-/// a rollout replaces them.
+/// the setup job replaces them.
 ///
 /// # Errors
 /// The operator's certificate cannot be read.

@@ -12,7 +12,7 @@
 //! - Cluster status: `remote_status.rs`. Switchover: `handover.rs`. Rejoining a host: `rejoin.rs`.
 //! - Restoring an etcd snapshot: `etcd_restore.rs`.
 //! - Major upgrades of the database: `postgres_upgrade/`. Third-party versions: `versions.rs`.
-//! - Replacing pods: `pods/replacement.rs`. The Helm chart's jobs: `helm/setup.rs`.
+//! - The Helm chart's jobs: `helm/setup.rs`. Replacing pods: `helm/setup/replacement.rs`.
 //! - Refused Helm releases: `helm/record.rs`. Rotating their secrets: `helm/setup/rotation.rs`.
 //! - The checks of `shanraq node doctor`: `doctor/`.
 
@@ -36,7 +36,7 @@ mod mail;
 mod node_problems;
 mod patroni_config;
 mod plan;
-mod pods;
+mod polling;
 mod postgres_upgrade;
 pub mod preview;
 pub mod probes;
@@ -63,7 +63,6 @@ pub use firewall::{FirewallState, check_firewalls, install_firewall};
 pub use handover::{Handover, hand_over};
 pub use host_manager::{HostManager, Systemd, is_this_machine, ssh_command};
 pub use node_problems::node_problems;
-pub use pods::PodRollout;
 pub use postgres_upgrade::{PostgresUpgrade, PostgresUpgradeGoal};
 pub use regions::{
     RegionObservation, observe_region, require_reachable, set_data_aside, start_data_services,

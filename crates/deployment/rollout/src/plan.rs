@@ -36,7 +36,7 @@ pub type Changes<'a> = [(&'a Host, Vec<PathBuf>)];
 pub trait Observed {
     fn is_writer(&self, host: &Host) -> bool;
     /// Whether a service must restart even if its changed files do not call for that.
-    fn needs_restart(&self, host: &Host, kind: ProcessKind, files: &[PathBuf]) -> bool;
+    fn needs_restart(&self, host: &Host, kind: ProcessKind) -> bool;
 }
 
 /// How one service picks up the changed `files` of its host.
@@ -85,7 +85,7 @@ pub fn configuration<'a>(
         };
         let hosts = hosts_of(kind).skip(skipped).take(taken);
         hosts.filter_map(move |(host, files)| {
-            let action = match observed.needs_restart(host, kind, files) {
+            let action = match observed.needs_restart(host, kind) {
                 true => Restart,
                 false => files.iter().filter_map(|file| reload_action(kind, file)).max()?,
             };

@@ -46,12 +46,13 @@ struct ChangedFiles {
 /// What `cluster apply` would change and restart, as lines for a terminal. Empty if the hosts match the topology.
 ///
 /// # Errors
-/// The secrets are missing, a host is unreachable, or a host would lose a data key.
+/// The topology has pods, the secrets are missing, a host is unreachable, or a host would lose a data key.
 pub fn apply(
     topology: &Topology,
     secrets_dir: &Path,
     host_manager: &dyn HostManager,
 ) -> Result<Vec<String>, ClusterError> {
+    topology.require_no_pods()?;
     let mut topology = topology.clone();
     let (secrets, copy) = copy_secrets(&mut topology, secrets_dir)?;
     let (mut lines, mut changes) = (Vec::new(), Vec::new());

@@ -1,7 +1,7 @@
 //! Creates the databases of added shards in shard 0's PostgreSQL.
 
 use crate::apply::ProgressCallback;
-use crate::pods::replacement::poll_until;
+use crate::polling::poll_until;
 use crate::schema::{SetupKind, psql, shard_migration_args};
 use crate::{ClusterError, HostManager};
 use std::time::Duration;

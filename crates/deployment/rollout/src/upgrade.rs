@@ -116,10 +116,8 @@ impl Upgrade<'_> {
             (SetupKind::Projection, self.topology.holds_projection_tables()),
         ];
         for (kind, _) in schemas.into_iter().filter(|(_, is_needed)| *is_needed) {
-            // PostgreSQL admits only the cluster's own hosts, unless it has pods as clients.
-            let is_admitted =
-                self.topology.kubernetes.is_some() || self.topology.hosts.iter().any(is_this_machine);
-            let stdout = match is_admitted {
+            // PostgreSQL admits only the cluster's own hosts.
+            let stdout = match self.topology.hosts.iter().any(is_this_machine) {
                 true => {
                     let args = migration_args(self.topology, primary, self.secrets_dir, kind);
                     run_to_completion(

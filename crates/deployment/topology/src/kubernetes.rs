@@ -1,26 +1,33 @@
 //! The `[kubernetes]` table of the topology, and validation of hosts that run as pods.
 //!
-//! This module must not depend on the manifests rendered from it (`render/kubernetes`).
+//! The Helm chart writes this table. This module must not depend on what is rendered from it (`render/kubernetes`).
 
-use crate::{AddressRange, Host, HostAddress, Role, Topology, TopologyError};
-use serde::{Deserialize, Serialize};
+use crate::{Host, HostAddress, Role, Topology, TopologyError};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Map, Value};
 
-/// Images, storage, scaling and network access of the pods.
+/// Keys that recovery bundles, Helm's record and the topologies of rendered manifests store. The chart's values decide instead.
+const IGNORED_KEYS: [&str; 8] = [
+    "postgres_image",
+    "cpu_m",
+    "recommend",
+    "storage_class",
+    "priority_class",
+    "client_namespaces",
+    "monitoring_namespaces",
+    "operators",
+];
+
+/// The image, scaling, credentials and monitoring of the pods.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Kubernetes {
     /// The Shanraq image that nodes run.
     pub image: String,
-    /// The image with PostgreSQL, Patroni, etcd and Shanraq (for fencing before a promotion). Default:
-    /// `image`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub postgres_image: Option<String>,
-    /// The roles (`etcd`, `postgres`) that run on machines outside Kubernetes. Default: none.
+    /// The roles (`etcd`, `postgres`) that ran on machines outside Kubernetes, in a recovery bundle of rendered manifests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<Role>,
-    /// The CPU request of a pod's main container, in millicores. There is no CPU limit. Default: 100.
-    #[serde(default = "Kubernetes::default_cpu_m")]
-    pub cpu_m: u32,
     /// Autoscaling target: bounded-staleness and stale reads per second per node. Default: no autoscaling;
     /// all readers run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -28,15 +35,6 @@ pub struct Kubernetes {
     /// The minimum number of readers under autoscaling. Default: 0.
     #[serde(default)]
     pub readers_min: usize,
-    /// Whether the Vertical Pod Autoscaler recommends resource requests. Default: false.
-    #[serde(default)]
-    pub recommend: bool,
-    /// The storage class of the volumes. Default: the cluster's default class.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub storage_class: Option<String>,
-    /// An existing priority class that lets these pods preempt others. Default: none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub priority_class: Option<String>,
     /// An existing Secret with the archive's `credentials`, and with `authorities.pem` if `archive.ca_file`
     /// is set. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -56,16 +54,6 @@ pub struct Kubernetes {
     /// An existing service account for the nodes that may write. Default: the namespace's default one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account: Option<String>,
-    /// Namespaces whose pods may call the API. Any list, even an empty one, blocks clients that neither it
-    /// nor `[network]` names.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub client_namespaces: Option<Vec<String>>,
-    /// Namespaces whose pods may collect metrics, like the addresses in `network.prometheus`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub monitoring_namespaces: Vec<String>,
-    /// The addresses from which `shanraq cluster` commands reach the pods.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub operators: Vec<AddressRange>,
     /// Further DNS names under which clients reach the API, for the nodes' certificates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dns_names: Vec<String>,
@@ -75,7 +63,7 @@ pub struct Kubernetes {
     /// The URLs of the Alertmanagers to which those pods send escalations. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alertmanagers: Vec<String>,
-    /// The credentials for that Prometheus and those Alertmanagers. Only the Helm chart mounts them.
+    /// The credentials for that Prometheus and those Alertmanagers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monitoring_access: Option<crate::MonitoringAccess>,
     /// The region of the Helm release that wrote this topology.
@@ -83,10 +71,12 @@ pub struct Kubernetes {
     pub site: Option<String>,
 }
 
-impl Kubernetes {
-    fn default_cpu_m() -> u32 {
-        100
-    }
+pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Kubernetes>, D::Error> {
+    let mut table = Map::<String, Value>::deserialize(deserializer)?;
+    table.retain(|key, _| !IGNORED_KEYS.contains(&key.as_str()));
+    serde_json::from_value(Value::Object(table)).map_err(D::Error::custom)
 }
 
 /// The roles that a pod can have, in dependency order.
@@ -118,26 +108,16 @@ impl Topology {
         self.is_pod(host) && host.has(Role::Pooler)
     }
 
-    /// Checks that the topology's pods, if it has any, can do without the Helm chart.
+    /// Checks that the cluster can be rendered and changed without the Helm chart.
     ///
     /// # Errors
-    /// They use a feature that the rendered manifests lack.
-    pub fn require_manifest_support(&self) -> Result<(), TopologyError> {
-        let has_pooler = self.hosts.iter().any(|host| self.is_pooler_pod(host));
-        let features = [
-            (
+    /// The topology has pods.
+    pub fn require_no_pods(&self) -> Result<(), TopologyError> {
+        match self.kubernetes {
+            Some(_) => Err(TopologyError::field(
                 "kubernetes",
-                "shards or regions",
-                self.shard_count() > 1 || self.has_regions(),
-            ),
-            ("hosts.roles", "the role pooler", has_pooler),
-            ("logs", "log shipping", self.logs.is_some()),
-        ];
-        let used = features.into_iter().find(|(_, _, is_used)| *is_used);
-        match used.filter(|_| self.kubernetes.is_some()) {
-            Some((field, feature, _)) => Err(TopologyError::field(
-                field,
-                format!("manifests do not support {feature}; use the Helm chart"),
+                "only the Helm chart deploys and changes pods; use `helm upgrade`, or `shanraq cluster helm adopt` for a \
+                 cluster from rendered manifests",
             )),
             None => Ok(()),
         }
@@ -171,9 +151,6 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
     let reject = |field: &str, problem: &str| Err(TopologyError::field(field, problem));
     let name_fields = [
         ("image", Some(&kubernetes.image)),
-        ("postgres_image", kubernetes.postgres_image.as_ref()),
-        ("storage_class", kubernetes.storage_class.as_ref()),
-        ("priority_class", kubernetes.priority_class.as_ref()),
         ("archive_secret", kubernetes.archive_secret.as_ref()),
         ("archive_reader_secret", kubernetes.archive_reader_secret.as_ref()),
         ("projection_secret", kubernetes.projection_secret.as_ref()),
@@ -188,12 +165,7 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
             );
         }
     }
-    if kubernetes.cpu_m == 0 {
-        return reject("kubernetes.cpu_m", "must be at least 1");
-    }
     check_readers(topology, kubernetes)?;
-    check_machines(topology, kubernetes)?;
-    check_namespaces(kubernetes)?;
     check_archive(topology, kubernetes)?;
     check_monitors(topology, kubernetes)?;
     topology
@@ -228,29 +200,6 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
         POD_ROLES
             .into_iter()
             .try_for_each(|role| check_stateful_set(&shard, role))?;
-    }
-    Ok(())
-}
-
-fn check_namespaces(kubernetes: &Kubernetes) -> Result<(), TopologyError> {
-    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    let is_name = |name: &&String| (1..=63).contains(&name.len()) && name.chars().all(is_allowed);
-    for (field, names) in [
-        (
-            "kubernetes.client_namespaces",
-            kubernetes.client_namespaces.as_deref().unwrap_or_default(),
-        ),
-        (
-            "kubernetes.monitoring_namespaces",
-            &kubernetes.monitoring_namespaces,
-        ),
-    ] {
-        if let Some(invalid) = names.iter().find(|name| !is_name(name)) {
-            return Err(TopologyError::field(
-                field,
-                format!("{invalid:?} is not a valid namespace name"),
-            ));
-        }
     }
     Ok(())
 }
@@ -351,39 +300,6 @@ fn check_readers(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), Top
         _ => return Ok(()),
     };
     Err(TopologyError::field(format!("kubernetes.{field}"), problem))
-}
-
-/// Checks the roles that run outside Kubernetes. Pods can reach machines, but machines cannot reach pods,
-/// because Service addresses are internal to Kubernetes.
-fn check_machines(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), TopologyError> {
-    let reject = |field: &str, problem: &str| Err(TopologyError::field(field, problem));
-    let is_on_machines = |role| kubernetes.machines.contains(&role);
-    if kubernetes
-        .machines
-        .iter()
-        .any(|role| !matches!(role, Role::Etcd | Role::Postgres))
-    {
-        return reject("kubernetes.machines", "may contain only etcd and postgres");
-    }
-    if is_on_machines(Role::Postgres) && !is_on_machines(Role::Etcd) {
-        return reject(
-            "kubernetes.machines",
-            "must also contain etcd: Patroni on a machine cannot reach etcd in a pod",
-        );
-    }
-    if is_on_machines(Role::Etcd) && topology.network.is_some() {
-        let problem = "would block pods from reaching the machines, because pod addresses are not known; \
-                       configure your own firewall on the machines";
-        return reject("network", problem);
-    }
-    let is_mixed = |host: &Host| !topology.is_pod(host) && !host.roles.iter().copied().all(is_on_machines);
-    match topology.hosts.iter().position(is_mixed) {
-        Some(index) => reject(
-            &format!("hosts[{index}].roles"),
-            "a machine may have only the roles listed in kubernetes.machines",
-        ),
-        None => Ok(()),
-    }
 }
 
 fn check_pod(field: &str, host: &Host) -> Result<(), TopologyError> {

@@ -16,7 +16,7 @@
 //! - Sizing: `sizing.rs`. Secrets: `secrets.rs`. Certificates and their renewal: `certificates.rs`.
 //! - Reload or restart: `reload.rs`. Command lines: `processes.rs`.
 //! - Each service's configuration has a file in `render/`, such as `render/haproxy.rs`.
-//! - The firewall: `render/nftables.rs`. Pods: `render/kubernetes/workload.rs`.
+//! - The firewall: `render/nftables.rs`. Pods: `render/kubernetes/chart.rs`.
 //! - Alert rules: `render/alerts.rs`, `render/alerts/`. Their suppression: `render/alert_holds.rs`.
 //! - Alert routing: `render/alertmanager.rs`. SLO targets: `render/recording_rules.rs`.
 
@@ -98,9 +98,8 @@ pub use projection_server::{ProjectionServer, SchemaOwner};
 pub use regions::{Link, Region, RegionKind, View};
 pub use reload::{HostSelection, ReloadAction, reload_action, rollout_order, sole_reader};
 pub use render::{
-    KEYS_FILE, KubernetesObjects, LEDGER, OBJECTIVES, Objective, PASSWORDS_FILE, PodFiles, RATE_EVERY_S,
-    chart, firewall_rules, initdb_options, link_settings, manifests, objects, patroni_settings,
-    probe_increase, quorum_loss, render, server_settings,
+    KEYS_FILE, LEDGER, OBJECTIVES, Objective, PASSWORDS_FILE, PodFiles, RATE_EVERY_S, chart, firewall_rules,
+    initdb_options, link_settings, patroni_settings, probe_increase, render, server_settings,
 };
 pub use scram::verifier as scram_verifier;
 pub use second_archive::ArchiveAddress;

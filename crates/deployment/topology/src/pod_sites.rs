@@ -30,7 +30,7 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
     if topology.release_region().is_none() {
         return reject(
             "kubernetes",
-            "only the Helm chart supports regions, with regions.own and regions.sites",
+            "needs the chart's values regions.own and regions.sites for regions",
         );
     }
     if topology.regions.iter().any(|it| it.kind == RegionKind::Edge) {

@@ -131,7 +131,11 @@ pub struct Topology {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logs: Option<LogStore>,
     /// Runs the hosts as Kubernetes pods. Default: the hosts are machines.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "crate::kubernetes::deserialize",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub kubernetes: Option<Kubernetes>,
     /// The network between the regions. Default: [`Link::default`].
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,7 @@
 //! The `[autoscale]` table on hosts and on Kubernetes.
 
 use crate::support::{fixed_secrets, monitored, pods, regions, shards};
-use topology::{HostName, Machine, Role, Topology, objects, render};
+use topology::{HostName, Machine, Role, Topology, chart, render};
 
 const ACT: &str = "mode = \"act\"\nreads_per_node = 100\n";
 
@@ -100,16 +100,14 @@ fn each_shard_and_full_region_has_its_own_planner_and_readers() {
 }
 
 #[test]
-fn on_kubernetes_keda_follows_the_planner_in_the_first_node_pod() {
+fn on_kubernetes_the_planner_runs_in_the_first_node_pod() {
     let topology = with_table(pods(), ACT);
     topology.check().unwrap();
     let secrets = topology::Secrets {
         certificates: Some(crate::support::fixed_certificates(&topology)),
         ..fixed_secrets()
     };
-    let objects = objects(&topology, &secrets).unwrap();
-    let pod = objects
-        .secrets
+    let pod = chart::pod_secrets(&topology, &secrets)
         .iter()
         .find_map(|it| topology::PodFiles::from_secret(it, "node-0"))
         .unwrap();
@@ -119,23 +117,14 @@ fn on_kubernetes_keda_follows_the_planner_in_the_first_node_pod() {
         .find(|file| file.path.ends_with("logs.toml"))
         .unwrap();
     assert!(config.text.contains("listen = \"0.0.0.0:7482\"") && config.text.contains("[autoscale]"));
-    let workloads = objects.workloads;
-    let find = |kind: &str, name: &str| {
-        let mut objects = workloads.iter().filter(|it| it["kind"] == kind);
-        &objects.find(|it| it["metadata"]["name"] == name).unwrap()["spec"]
-    };
-    let trigger = &find("ScaledObject", "reader")["triggers"][0]["metadata"];
-    let address = find("Service", "node-0")["clusterIP"].as_str().unwrap();
     assert!(
-        trigger["url"]
-            .as_str()
-            .unwrap()
-            .ends_with(&format!("//{address}:7482/metrics"))
+        pod.files
+            .iter()
+            .any(|file| file.path.ends_with("start/log-reader"))
     );
-    assert_eq!(trigger["valueLocation"], "shanraq_autoscale_desired_readers");
-    assert_eq!(
-        find("StatefulSet", "node")["template"]["spec"]["containers"][1]["name"],
-        "log-reader"
+    let ports = chart::service_spec(&topology, &topology.hosts[3])["ports"].take();
+    assert!(
+        ports.as_array().unwrap().iter().any(|it| it["port"] == 7482),
+        "{ports}"
     );
-    assert!(find("StatefulSet", "reader")["replicas"].is_null());
 }

@@ -3,13 +3,13 @@
 //! Regenerate the files with `SHANRAQ_GOLDEN=write`, and review the diff before committing it.
 
 use crate::golden::render_host;
-use crate::{kubernetes, support};
+use crate::support;
 
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use topology::{ProcessKind, ReloadAction, RenderedFile, TlsMode, Topology, manifests, reload_action};
+use topology::{ProcessKind, ReloadAction, RenderedFile, TlsMode, Topology, reload_action};
 
 /// The width of a dashboard, in Grafana grid units.
 const GRID_WIDTH: u64 = 24;
@@ -76,13 +76,6 @@ fn monitored_fixtures_render_the_same_rules_as_the_example() {
     assert!(is_same(&fixture, "monitor/recorded.yml"));
     fixture.tls = Some(TlsMode::On);
     assert!(is_same(&fixture, "monitor/recorded.yml"));
-}
-
-#[test]
-fn kubernetes_manifests_are_current() {
-    let topology = example_topology("kubernetes");
-    let files = manifests(&topology, &kubernetes::secrets_with_tls(&topology));
-    assert_current("kubernetes/workloads.yaml", &file_text(&files, "workloads.yaml"));
 }
 
 #[test]

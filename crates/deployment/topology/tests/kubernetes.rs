@@ -1,36 +1,40 @@
-//! Tests the Kubernetes manifests and the validation of pod topologies. The `deploy` tests compare the
-//! example's manifests byte for byte.
+//! Tests the files of pods, and the validation of pod topologies.
 
 use crate::support;
 
-use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::time::SystemTime;
 use support::{fixed_secrets, pods};
-use topology::{Kubernetes, PodFiles, RenderedFile, Role, Secrets, TlsMode, Topology, manifests};
+use topology::{Kubernetes, PodFiles, Role, TlsMode, Topology, chart};
 
-pub fn secrets_with_tls(topology: &Topology) -> Secrets {
+fn pods_with(tls: TlsMode) -> Topology {
+    Topology {
+        tls: Some(tls),
+        ..pods()
+    }
+}
+
+fn pod_files(topology: &Topology, pod: &str) -> PodFiles {
+    topology.check().unwrap();
     let mut secrets = fixed_secrets();
     secrets.certificates = Some(support::fixed_certificates(topology));
     secrets.etcd = Some(support::fixed_etcd_passwords());
-    secrets
+    let objects = chart::pod_secrets(topology, &secrets);
+    let found = objects.iter().find_map(|it| PodFiles::from_secret(it, pod));
+    found.unwrap_or_else(|| panic!("no {pod}"))
 }
 
-fn render_manifests(tls: TlsMode) -> Vec<RenderedFile> {
-    let mut topology = pods();
-    topology.tls = Some(tls);
-    use_archive_role(&mut topology);
-    kubernetes_mut(&mut topology).monitoring_namespaces = vec!["monitoring".to_owned()];
-    topology.check().unwrap();
-    manifests(&topology, &secrets_with_tls(&topology))
+fn file_text(topology: &Topology, pod: &str, path: &str) -> String {
+    let files = pod_files(topology, pod).files;
+    let found = files.into_iter().find(|it| it.path == Path::new(path));
+    found.unwrap_or_else(|| panic!("{pod} has no {path}")).text
 }
 
 /// Configures an archive whose credentials come from a Secret. The paths are those of the operator's machine.
 fn use_archive_secret(topology: &mut Topology) {
     let archive = "url = \"s3://bank/main\"\nendpoint = \"https://localhost:9000\"\nsts_endpoint = \"https://localhost:9000\"\n\
-        credentials_file = \"/root/key\"\nauthorities = \"/root/store.pem\"";
+        credentials_file = \"/root/key\"\nca_file = \"/root/store.pem\"";
     topology.archive = Some(toml::from_str(archive).unwrap());
     kubernetes_mut(topology).archive_secret = Some("store".to_owned());
 }
@@ -41,64 +45,14 @@ fn use_archive_role(topology: &mut Topology) {
     kubernetes_mut(topology).service_account = Some("ledger".to_owned());
 }
 
-/// The `spec` of one object.
-fn object_spec(topology: &Topology, kind: &str, name: &str) -> Value {
-    topology.check().unwrap();
-    let objects = topology::objects(topology, &secrets_with_tls(topology))
-        .unwrap()
-        .workloads;
-    let found = objects
-        .iter()
-        .find(|it| it["kind"] == kind && it["metadata"]["name"] == name);
-    found.unwrap()["spec"].clone()
-}
-
-fn file_text(files: &[RenderedFile], path: &str) -> String {
-    let file = files.iter().find(|file| file.path == Path::new(path)).unwrap();
-    file.text.clone()
-}
-
 fn kubernetes_mut(topology: &mut Topology) -> &mut Kubernetes {
     topology.kubernetes.as_mut().unwrap()
 }
 
-/// Finds one document in a multi-document YAML text.
-fn find_object<'a>(yaml: &'a str, kind: &str, name: &str) -> Option<&'a str> {
-    let lines = [format!("\nkind: {kind}\n"), format!("\n  name: {name}\n")];
-    yaml.split("\n---")
-        .find(|one| lines.iter().all(|line| one.contains(line)))
-}
-
-/// Extracts a pod's files from its Secret.
-fn pod_files(pod: &str, secrets: &str) -> PodFiles {
-    use base64::Engine as _;
-    let line = secrets
-        .lines()
-        .find_map(|line| line.trim().strip_prefix(&format!("{pod}: ")));
-    let encoded = line.unwrap_or_else(|| panic!("no {pod}")).trim_matches('"');
-    let json = base64::engine::general_purpose::STANDARD.decode(encoded).unwrap();
-    serde_json::from_slice(&json).unwrap()
-}
-
-#[test]
-fn secrets_are_in_a_separate_private_file() {
-    let files = render_manifests(TlsMode::On);
-    let (workloads, secrets_file) = (file_text(&files, "workloads.yaml"), &files[0]);
-    assert!(!workloads.contains("not-a-secret") && !workloads.contains("kind: Secret"));
-    assert_eq!(
-        (secrets_file.path.as_path(), secrets_file.mode),
-        (Path::new("secrets.yaml"), 0o600)
-    );
-}
-
 #[test]
 fn pod_listens_on_all_addresses_and_advertises_its_service_ip() {
-    let secrets = file_text(&render_manifests(TlsMode::Off), "secrets.yaml");
-    let file_of = |pod: &str, file: &str| {
-        let files = pod_files(pod, &secrets).files;
-        let found = files.into_iter().find(|it| it.path == Path::new(file));
-        found.unwrap_or_else(|| panic!("{pod} has no {file}")).text
-    };
+    let topology = pods_with(TlsMode::Off);
+    let file_of = |pod: &str, file: &str| file_text(&topology, pod, file);
     let etcd = file_of("etcd-0", "etcd.env");
     assert!(
         etcd.contains("ETCD_LISTEN_CLIENT_URLS=\"http://0.0.0.0:2379\"\n"),
@@ -141,8 +95,8 @@ fn pod_listens_on_all_addresses_and_advertises_its_service_ip() {
 
 #[test]
 fn pod_files_are_installed_with_the_same_modes_as_on_hosts() {
-    let secrets = file_text(&render_manifests(TlsMode::On), "secrets.yaml");
-    let mut files = pod_files("postgres-0", &secrets);
+    let topology = pods_with(TlsMode::On);
+    let mut files = pod_files(&topology, "postgres-0");
     let directory = tempfile::tempdir().unwrap();
     files.config = directory.path().join("etc");
     files.directories = vec![(directory.path().join("data/postgres"), 0o700)];
@@ -168,15 +122,15 @@ fn pod_files_are_installed_with_the_same_modes_as_on_hosts() {
 
 #[test]
 fn pods_refuse_an_image_or_data_of_another_postgresql_version() {
-    let secrets = file_text(&render_manifests(TlsMode::On), "secrets.yaml");
+    let topology = pods_with(TlsMode::On);
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("PG_VERSION"), "14\n").unwrap();
-    let mut postgres = pod_files("postgres-0", &secrets);
+    let mut postgres = pod_files(&topology, "postgres-0");
     postgres.directories = vec![(directory.path().to_owned(), 0o700)];
     let error = postgres.check_image().unwrap_err().to_string();
     assert!(error.contains("PostgreSQL 14"), "{error}");
 
-    let mut etcd = pod_files("etcd-0", &secrets);
+    let mut etcd = pod_files(&topology, "etcd-0");
     etcd.directories.clear();
     let programs = etcd
         .files
@@ -191,7 +145,7 @@ fn pods_refuse_an_image_or_data_of_another_postgresql_version() {
 #[test]
 fn invalid_pod_topologies_are_rejected_with_the_field() {
     type Change = fn(&mut Topology);
-    let cases: [(Change, &str); 14] = [
+    let cases: [(Change, &str); 11] = [
         (|it| it.hosts[1].roles.push(Role::Node), "hosts[1].roles"),
         (|it| it.hosts[4].roles = vec![Role::Balancer], "hosts[4].roles"),
         (|it| it.hosts[2].name.0 = "postgres-2".to_owned(), "hosts[2].name"),
@@ -218,21 +172,6 @@ fn invalid_pod_topologies_are_rejected_with_the_field() {
             |it| (kubernetes_mut(it).reads_per_node, kubernetes_mut(it).readers_min) = (Some(1), 2),
             "kubernetes.readers_min",
         ),
-        (
-            |it| kubernetes_mut(it).machines = vec![Role::Node],
-            "kubernetes.machines",
-        ),
-        (
-            |it| kubernetes_mut(it).machines = vec![Role::Postgres],
-            "kubernetes.machines",
-        ),
-        (
-            |it| {
-                kubernetes_mut(it).machines = vec![Role::Etcd];
-                it.hosts[0].roles.push(Role::Node);
-            },
-            "hosts[0].roles",
-        ),
     ];
     for (change, field) in cases {
         let mut topology = pods();
@@ -243,103 +182,34 @@ fn invalid_pod_topologies_are_rejected_with_the_field() {
 }
 
 #[test]
-fn readers_scale_with_the_read_rate_beyond_the_capacity_of_fixed_nodes() {
+fn readers_beyond_the_minimum_are_autoscaled() {
     let mut topology = pods();
-    topology.tls = Some(TlsMode::On);
-    let fixed_workloads = file_text(
-        &manifests(&topology, &secrets_with_tls(&topology)),
-        "workloads.yaml",
-    );
-    assert!(
-        find_object(&fixed_workloads, "StatefulSet", "reader")
-            .unwrap()
-            .contains("\n  replicas: 1\n")
-    );
-    assert_eq!(find_object(&fixed_workloads, "ScaledObject", "reader"), None);
-
+    assert!(!topology.hosts.iter().any(|host| topology.is_autoscaled(host)));
     kubernetes_mut(&mut topology).reads_per_node = Some(20_000);
     topology.check().unwrap();
-    let directory = tempfile::tempdir().unwrap();
-    let (secrets, _) = Secrets::open_for(&mut topology, directory.path(), SystemTime::now()).unwrap();
-    let files = manifests(&topology, &secrets);
-    let (workloads, secrets_yaml) = (
-        file_text(&files, "workloads.yaml"),
-        file_text(&files, "secrets.yaml"),
-    );
-    assert!(
-        !find_object(&workloads, "StatefulSet", "reader")
-            .unwrap()
-            .contains("replicas")
-    );
-    assert!(
-        find_object(&workloads, "StatefulSet", "node")
-            .unwrap()
-            .contains("\n  replicas: 2\n")
-    );
-    let scaled_object = find_object(&workloads, "ScaledObject", "reader").unwrap();
-    for line in [
-        "formula: max(reads - 40000.0, 0.0)",
-        "target: \"20000\"",
-        "minReplicaCount: 0",
-        "maxReplicaCount: 1",
-        "url: https://10.96.0.20:7410/metrics",
-        "authMode: bearer,tls",
-    ] {
-        assert!(scaled_object.contains(line), "{line}: {scaled_object}");
-    }
-    assert!(
-        find_object(&secrets_yaml, "Secret", "reader-scaler")
-            .unwrap()
-            .contains("PRIVATE KEY")
-    );
-    assert!(!workloads.contains("PRIVATE KEY"));
     let autoscaled = topology.hosts.iter().filter(|host| topology.is_autoscaled(host));
     assert!(autoscaled.map(|host| &host.name.0).eq(["reader-0"]));
 }
 
 #[test]
-fn vertical_autoscaler_only_recommends_for_every_set() {
-    let mut topology = pods();
-    kubernetes_mut(&mut topology).recommend = true;
-    let text = file_text(
-        &manifests(&topology, &secrets_with_tls(&topology)),
-        "workloads.yaml",
-    );
-    for set in ["etcd", "postgres", "node", "reader", "projection"] {
-        let autoscaler = find_object(&text, "VerticalPodAutoscaler", set).unwrap();
-        assert!(autoscaler.contains("updateMode: \"Off\""), "{autoscaler}");
-    }
-}
-
-#[test]
-fn etcd_and_postgresql_on_machines_get_no_pods_and_keep_their_addresses() {
-    let mut topology = pods();
-    kubernetes_mut(&mut topology).machines = vec![Role::Etcd, Role::Postgres];
-    topology.hosts[1].name.0 = "first".to_owned();
-    topology.check().unwrap();
-    let files = manifests(&topology, &secrets_with_tls(&topology));
-    let (workloads, secrets_yaml) = (
-        file_text(&files, "workloads.yaml"),
-        file_text(&files, "secrets.yaml"),
-    );
-    assert!(!workloads.contains("component: etcd") && !workloads.contains("component: postgres"));
-    let node = file_text(&pod_files("node-0", &secrets_yaml).files, "node.toml");
-    assert!(node.contains("\"10.96.0.31:5432\"") && node.contains("listen = \"0.0.0.0:7400\""));
-    let machine = topology::Machine {
-        memory_bytes: 0,
-        disk_bytes: 0,
+fn stored_topology_of_rendered_manifests_opens_but_a_misspelt_key_does_not() {
+    let keys = "[kubernetes]\npostgres_image = 'localhost/postgres:1'\ncpu_m = 500\nrecommend = true\nstorage_class = 'fast'\n\
+        priority_class = 'ledger'\nclient_namespaces = []\nmonitoring_namespaces = ['keda']\noperators = ['192.0.2.0/24']\n";
+    let stored = |keys: &str| {
+        let text = chart::topology_file(&pods()).replace("[kubernetes]\n", keys);
+        toml::from_str::<Topology>(&text)
     };
-    let files = topology::render(
-        &topology,
-        &topology.hosts[1],
-        machine,
-        &secrets_with_tls(&topology),
-    );
-    assert!(file_text(&files, "patroni.yml").contains("listen: 10.96.0.31:5432"));
+    assert_eq!(stored(keys).unwrap().kubernetes, pods().kubernetes);
+    let error = stored("[kubernetes]\nimgae = 'a'\n").unwrap_err().to_string();
+    assert!(error.contains("imgae"), "{error}");
+
+    let mut with_machines = stored("[kubernetes]\nmachines = ['etcd', 'postgres']\n").unwrap();
+    with_machines.hosts[1].name.0 = "first".to_owned();
+    with_machines.check().unwrap();
 }
 
 #[test]
-fn only_writer_nodes_get_the_archive_and_all_its_files_are_mounted() {
+fn only_writer_nodes_get_the_archive_at_the_paths_that_the_chart_mounts() {
     for (configure, expected) in [
         (
             use_archive_secret as fn(&mut Topology),
@@ -349,39 +219,12 @@ fn only_writer_nodes_get_the_archive_and_all_its_files_are_mounted() {
     ] {
         let mut topology = pods();
         configure(&mut topology);
-        let pod = object_spec(&topology, "StatefulSet", "node")["template"]["spec"].take();
-        let find_named = |list: &Value, name: &str| {
-            list.as_array()
-                .unwrap()
-                .iter()
-                .find(|it| it["name"] == name)
-                .cloned()
-                .unwrap()
-        };
-        let mount = find_named(&find_named(&pod["containers"], "node")["volumeMounts"], "archive");
-        let sources = find_named(&pod["volumes"], "archive")["projected"]["sources"].take();
-        assert_eq!(sources[0]["secret"]["name"], "store");
-        let items = sources[0]["secret"]["items"].as_array().unwrap().iter();
-        let mounted = items
-            .chain([&sources[1]["serviceAccountToken"]])
-            .filter_map(|it| it["path"].as_str());
-        assert_eq!(mounted.collect::<Vec<_>>(), expected);
-
-        let secrets_yaml = file_text(
-            &manifests(&topology, &secrets_with_tls(&topology)),
-            "secrets.yaml",
-        );
-        let config = file_text(&pod_files("node-0", &secrets_yaml).files, "node.toml");
+        let config = file_text(&topology, "node-0", "node.toml");
         for file in expected {
-            let path = format!("\"{}/{file}\"", mount["mountPath"].as_str().unwrap());
+            let path = format!("\"/archive-credentials/{file}\"");
             assert!(config.contains(&path) && !config.contains("/root/"), "{config}");
         }
-        assert!(!file_text(&pod_files("reader-0", &secrets_yaml).files, "node.toml").contains("[archive"));
-        assert!(
-            !object_spec(&topology, "StatefulSet", "reader")
-                .to_string()
-                .contains("archive")
-        );
+        assert!(!file_text(&topology, "reader-0", "node.toml").contains("[archive"));
     }
 }
 
@@ -399,17 +242,8 @@ fn readers_of_a_pruned_ledger_use_their_own_credentials() {
             .contains("archive_reader_secret")
     );
     kubernetes_mut(&mut topology).archive_reader_secret = Some("read-only".to_owned());
-    topology.check().unwrap();
-    let [node, reader, postgres] =
-        ["node", "reader", "postgres"].map(|name| object_spec(&topology, "StatefulSet", name).to_string());
-    assert!(node.contains("second-credentials") && reader.contains("second-credentials"));
-    assert!(reader.contains("\"read-only\"") && !reader.contains("\"store\""));
-    assert!(postgres.contains("--allow-pruning-after") && !postgres.contains("archive-credentials"));
-    let secrets_yaml = file_text(
-        &manifests(&topology, &secrets_with_tls(&topology)),
-        "secrets.yaml",
-    );
-    let config = file_text(&pod_files("reader-0", &secrets_yaml).files, "node.toml");
+    assert!(file_text(&topology, "postgres-0", "start/maintenance").contains("--allow-pruning-after"));
+    let config = file_text(&topology, "reader-0", "node.toml");
     assert!(config.contains("/archive-credentials/credentials") && !config.contains("role_arn"));
 }
 
@@ -451,92 +285,5 @@ fn archive_that_pods_cannot_write_to_is_rejected() {
         change(&mut topology);
         let error = topology.check().unwrap_err().to_string();
         assert!(error.starts_with(&format!("CLU-0003: {field}: ")), "{error}");
-    }
-}
-
-/// The sources outside the cluster that may reach a port of a set: namespaces, address ranges, or `anyone`.
-fn admitted_sources(topology: &Topology, set: &str, port: u16) -> Vec<String> {
-    let policy = object_spec(topology, "NetworkPolicy", set);
-    let rules = policy["ingress"].as_array().unwrap().iter();
-    let mut sources = Vec::new();
-    for rule in rules.filter(|rule| rule["ports"][0]["port"] == port) {
-        let from = rule["from"].as_array().cloned().unwrap_or_default();
-        // Kubernetes reads a missing or empty list as all sources.
-        sources.extend(from.is_empty().then(|| "anyone".to_owned()));
-        for peer in &from {
-            let namespace = &peer["namespaceSelector"]["matchLabels"]["kubernetes.io/metadata.name"];
-            sources.extend(
-                peer["ipBlock"]["cidr"]
-                    .as_str()
-                    .or(namespace.as_str())
-                    .map(str::to_owned),
-            );
-        }
-    }
-    sources
-}
-
-#[test]
-fn network_policies_admit_only_listed_sources() {
-    let mut topology = pods();
-    topology.network = None;
-    assert_eq!(admitted_sources(&topology, "node", 7400), ["anyone"]);
-    topology.network = Some(topology::Network::default());
-    for set in ["node", "reader"] {
-        assert_eq!(admitted_sources(&topology, set, 7400), [""; 0]);
-    }
-    topology.network = None;
-    kubernetes_mut(&mut topology).client_namespaces = Some(Vec::new());
-    assert_eq!(admitted_sources(&topology, "node", 7400), [""; 0]);
-    kubernetes_mut(&mut topology).client_namespaces = Some(vec!["payments".to_owned()]);
-    assert_eq!(admitted_sources(&topology, "node", 7400), ["payments"]);
-    kubernetes_mut(&mut topology).monitoring_namespaces = vec!["keda".to_owned()];
-    kubernetes_mut(&mut topology).operators = vec!["192.0.2.0/24".parse().unwrap()];
-    for (set, port, expected) in [
-        ("node", 7400, &["192.0.2.0/24", "keda", "payments"][..]),
-        ("etcd", 2379, &["192.0.2.0/24", "keda"]),
-        ("etcd", 2380, &[]),
-        ("postgres", 8008, &["192.0.2.0/24", "keda"]),
-        ("postgres", 5432, &["192.0.2.0/24"]),
-    ] {
-        assert_eq!(admitted_sources(&topology, set, port), expected, "{set}:{port}");
-    }
-    kubernetes_mut(&mut topology).client_namespaces = Some(vec![String::new()]);
-    assert!(
-        topology
-            .check()
-            .unwrap_err()
-            .to_string()
-            .contains("kubernetes.client_namespaces")
-    );
-}
-
-#[test]
-fn kubernetes_does_not_replace_etcd_or_postgresql_pods_automatically() {
-    let strategy = |set| object_spec(&pods(), "StatefulSet", set)["updateStrategy"].take();
-    for set in ["etcd", "postgres"] {
-        assert_eq!(
-            strategy(set),
-            json!({ "type": "OnDelete", "rollingUpdate": null })
-        );
-    }
-    assert!(strategy("node").is_null());
-}
-
-#[test]
-fn manifests_that_would_break_a_quorum_are_detected() {
-    let topology = pods();
-    let deployed = manifests(&topology, &secrets_with_tls(&topology))
-        .pop()
-        .unwrap()
-        .text;
-    assert_eq!(topology::quorum_loss(&topology, &deployed), None);
-    assert_eq!(topology::quorum_loss(&topology, ""), None);
-    for (from, to, set) in [
-        ("replicas: 1", "replicas: 3", "etcd"),
-        ("replicas: 2", "replicas: 4", "postgres"),
-    ] {
-        let problem = topology::quorum_loss(&topology, &deployed.replacen(from, to, 1));
-        assert!(problem.is_some_and(|problem| problem.starts_with(set)), "{set}");
     }
 }

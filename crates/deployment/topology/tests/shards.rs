@@ -149,7 +149,7 @@ fn regions_need_the_shared_layout_and_every_shard_in_both() {
 }
 
 #[test]
-fn chart_renders_files_and_alerts_for_each_shard_and_manifests_are_refused() {
+fn chart_renders_files_and_alerts_for_each_shard_and_nothing_else_deploys_them() {
     let pod = |name: &str, role: &str, shard: u8| json!({ "name": format!("{name}-0"), "roles": [role], "shard": shard, "memory_mb": 512, "disk_gb": 8 });
     let mut hosts = ["etcd", "postgres", "node", "monitor"]
         .map(|role| pod(role, role, 0))
@@ -160,7 +160,7 @@ fn chart_renders_files_and_alerts_for_each_shard_and_manifests_are_refused() {
         "kubernetes": { "image": "localhost/shanraq:1", "prometheus": "http://127.0.0.1:9090" },
     });
     let mut topology = chart::parse(&values.to_string()).unwrap();
-    assert_eq!(refused_field(topology.require_manifest_support()), "kubernetes");
+    assert_eq!(refused_field(topology.require_no_pods()), "kubernetes");
     let directory = tempfile::tempdir().unwrap();
     let (secrets, _) = Secrets::open_for(&mut topology, directory.path(), SystemTime::now()).unwrap();
     let objects = chart::pod_secrets(&topology, &secrets);

@@ -13,7 +13,7 @@ pub mod recovery;
 pub mod regions;
 mod site;
 
-pub use site::{Site, host_address, initial_hosts};
+use site::{Site, host_address, initial_hosts};
 
 use crate::operator::Operator;
 use crate::steady::{SteadyLoad, Workload};

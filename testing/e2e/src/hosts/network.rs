@@ -46,8 +46,8 @@ impl Network {
         Ok(namespace)
     }
 
-    /// Adds an `eth0` interface to a namespace, identified by its name or by the PID of a process in it.
-    pub fn attach(&self, number: usize, namespace: &str) -> Result<()> {
+    /// Adds an `eth0` interface to a namespace.
+    fn attach(&self, number: usize, namespace: &str) -> Result<()> {
         let veth = format!("{BRIDGE}{number}");
         run_ip(&[
             "link", "add", &veth, "type", "veth", "peer", "name", "eth0", "netns", namespace,

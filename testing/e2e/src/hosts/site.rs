@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 pub struct Site {
     // Declared first, so that the hosts are dropped before their network.
     pub hosts: Vec<Host>,
-    pub network: Network,
+    network: Network,
     pub(super) base: BaseImage,
     folder: PathBuf,
 }
@@ -45,11 +45,6 @@ impl Site {
         let host = Host::start(&self.base, &self.network, name, number, &self.folder.join(name))?;
         self.hosts.push(host);
         Ok(Some((name, host_address(number))))
-    }
-
-    /// The SSH key for logging in as root on every host.
-    pub fn ssh_key(&self) -> PathBuf {
-        self.base.path().join("root/.ssh/id_ed25519")
     }
 
     pub fn host(&self, name: &str) -> Result<&Host> {

@@ -1,12 +1,15 @@
 //! Tests the Helm chart. Each scenario gets a new Kubernetes with an empty namespace.
 
 mod adoption;
+mod archive_access;
+mod autoscaling;
+mod cards;
 mod external;
+mod failover;
 mod gitops;
 mod lifecycle;
 mod overload;
 mod platform;
-mod pods;
 mod previous_release;
 mod provisioner;
 mod reference;
@@ -14,7 +17,6 @@ mod reference_restore;
 mod restore;
 mod shards;
 
-use super::changes::NEXT_IMAGE;
 use super::machine::{ADDRESS, Machine};
 use super::programs::{MICROMAMBA_REQUIRED, helm_binary};
 use crate::operator::Operator;
@@ -27,14 +29,20 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
-use tooling::conda;
-use tooling::process::{capture, run as run_command, workspace_root};
+use tooling::process::{capture, workspace_root};
+use tooling::{conda, earlier_release};
 
 const NAMESPACE: &str = "ledger";
 /// The image that the chart's default values name.
 const DEFAULT_IMAGE: &str = "localhost/shanraq-postgres:0.6.0";
+/// Another tag of the same image, which exercises the same upgrade sequence.
+const NEXT_IMAGE: &str = "localhost/shanraq-postgres:next";
+/// The image with the binary of an earlier release.
+const OLD_IMAGE: &str = "localhost/shanraq-postgres:old";
 /// The trial balance of the ledger in which the clients book.
 const TRIAL_BALANCE: &str = "/v1/ledgers/978/trial-balance";
+/// Most scenarios activate no new rules, upload no recovery bundle and name no key store.
+const EXPECTED_PROBLEMS: [&str; 3] = ["NOD-0055", "NOD-0058", "NOD-0060"];
 const SHORT_WATCH: &str = "--set=rollout.watchSeconds=3";
 /// The smallest cluster, of which two fit on the machine. Further values may follow after a comma.
 const SMALL: &str = "--set=rollout.watchSeconds=1,rollout.timeoutSeconds=240,etcd.cpuMillicores=50,etcd.memoryMi=256,\
@@ -45,23 +53,29 @@ const SMALL: &str = "--set=rollout.watchSeconds=1,rollout.timeoutSeconds=240,etc
 pub enum Scenario {
     /// Install, upgrade, roll back and reinstall.
     Lifecycle,
+    /// Delete and kill the pods of the writer and the primary.
+    Failover,
     /// Replace lost volumes, and revert an upgrade without pruning.
     Volumes,
     /// Rotate the passwords and the data key, with a killed job and a revert.
     Rotation,
     /// With every control on, add a shard, upgrade, roll back, delete the namespace and restore.
     Restore,
-    /// Take over a cluster from rendered manifests.
+    /// Replace the archive's access key, and then archive by web identity.
+    ArchiveAccess,
+    /// Take over a cluster from the rendered manifests of release 0.5.0.
     Adoption,
     /// Promote the standbys of an external PostgreSQL.
     External,
     /// Tokenize a card with the card vault's chart.
     Cards,
-    /// Scale the readers through a load ramp.
+    /// Scale the readers by the load, and read the vertical autoscaler's recommendations.
+    Autoscaling,
+    /// Scale the readers by the planner, through a load ramp.
     Ramp,
     /// Offer twice the capacity in real payments.
     Overload,
-    /// Upgrade the previous release in place, and then to PostgreSQL 17. Needs --old.
+    /// Upgrade the previous release in place, roll it back, and move it to PostgreSQL 17.
     PreviousRelease,
     /// Upgrade from the chart of release 0.4.0, and add the pooler, log shipping and autoscaling.
     Platform,
@@ -107,6 +121,8 @@ pub fn run(
         folder: machine.folder().join("operator"),
     };
     release.prepare_namespace()?;
+    let binary_of =
+        |commit: &str| old_binary.map_or_else(|| earlier_release::binary(commit), |it| Ok(it.to_owned()));
     let result = provisioner::provide_during(machine, || match scenario {
         Scenario::Lifecycle => lifecycle::run(&release),
         Scenario::Volumes => gitops::lose_volumes_and_revert(&release),
@@ -115,13 +131,16 @@ pub fn run(
         Scenario::ReferenceRestore => reference_restore::run(&release),
         Scenario::Platform => platform::run(&release),
         Scenario::Restore => restore::run(&release),
-        Scenario::Adoption => adoption::run(&release),
+        Scenario::Adoption => adoption::run(&release, image, &binary_of(adoption::COMMIT)?),
+        Scenario::Failover => failover::run(&release),
+        Scenario::ArchiveAccess => archive_access::run(&release),
         Scenario::External => external::run(&release),
-        Scenario::Cards => pods::tokenize_a_card(&release),
+        Scenario::Cards => cards::tokenize_a_card(&release),
         Scenario::Overload => overload::run(&release),
-        Scenario::Ramp => pods::follow_a_ramp(&release),
+        Scenario::Autoscaling => autoscaling::follow_the_load(&release),
+        Scenario::Ramp => autoscaling::follow_the_planner(&release),
         Scenario::PreviousRelease => {
-            previous_release::run(&release, old_binary.context("--old is required")?)
+            previous_release::run(&release, &binary_of(earlier_release::LAST_RELEASE)?)
         }
     });
     result.with_context(|| format!("the scenario {scenario:?} failed"))
@@ -218,12 +237,47 @@ impl Release<'_> {
     /// Unpacks the keys, and starts clients that book transfers.
     fn start_writers(&self) -> Result<SteadyLoad> {
         self.unpack_keys()?;
-        let address = format!("https://{}", self.api_address()?);
-        let mut clients =
-            self.operator()
-                .start_clients(&self.binaries.checks, &address, WRITE_CLIENTS, Workload::Write)?;
+        let mut clients = self.start_clients(WRITE_CLIENTS, Workload::Write)?;
         clients.report("baseline", SETTLE_PERIOD)?;
         Ok(clients)
+    }
+
+    fn start_clients(&self, count: u16, workload: Workload) -> Result<SteadyLoad> {
+        let address = format!("https://{}", self.api_address()?);
+        self.operator()
+            .start_clients(&self.binaries.checks, &address, count, workload)
+    }
+
+    /// Waits until every pod is ready and the cluster is healthy, and returns its status.
+    fn wait_until_healthy(&self) -> Result<Value> {
+        let mut status = Value::Null;
+        self.machine.wait_until("the cluster is healthy", || {
+            self.kubectl(
+                "wait pods --selector=controller-revision-hash --for=condition=Ready --timeout=20s",
+            )?;
+            status = self.require_healthy()?;
+            Ok(())
+        })?;
+        Ok(status)
+    }
+
+    /// Returns the cluster's status.
+    fn require_healthy(&self) -> Result<Value> {
+        let mut command = self.machine.command_inside(&self.binaries.shanraq);
+        command.args(["cluster", "status", "--json", "--topology"]);
+        let output = command.arg(self.folder.join("cluster.toml")).output()?;
+        let status: Value = serde_json::from_slice(&output.stdout)
+            .with_context(|| format!("there is no status: {}", String::from_utf8_lossy(&output.stderr)))?;
+        for problem in status["problems"]
+            .as_array()
+            .context("the status is incomplete")?
+        {
+            let is_expected = EXPECTED_PROBLEMS
+                .iter()
+                .any(|code| problem.to_string().contains(code));
+            ensure!(is_expected, "the cluster is not healthy: {problem}");
+        }
+        Ok(status)
     }
 
     fn totals(&self) -> Result<Value> {
@@ -350,12 +404,7 @@ impl Release<'_> {
             unpack.stdin(File::open(keys)?).status()?.success(),
             "the keys cannot be unpacked"
         );
-        let mut status = self.machine.command_inside(&self.binaries.shanraq);
-        run_command(
-            status
-                .args(["cluster", "status", "--topology"])
-                .arg(self.folder.join("cluster.toml")),
-        )
+        self.require_healthy().map(drop)
     }
 
     fn operator(&self) -> Operator<'_> {

@@ -8,6 +8,8 @@ use tooling::chroot;
 use tooling::process::{capture, run, target_folder, workspace_root};
 
 pub const IMAGE_NAME: &str = "localhost/shanraq-postgres:trial";
+/// The user id in the image.
+pub const IMAGE_UID: u32 = 65_532;
 /// This machine's pip configuration and CA bundle, which the build needs too, at paths that no package
 /// overwrites.
 const PIP_FILES: [(&str, &str); 2] = [

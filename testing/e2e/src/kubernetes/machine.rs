@@ -17,8 +17,7 @@ use tooling::process::{capture, run};
 
 /// The machine's own address.
 pub const ADDRESS: &str = "10.77.0.1";
-/// The pod network. The test's topology uses addresses from [`SERVICE_CIDR`].
-pub const POD_CIDR: &str = "10.88.0.0/24";
+const POD_CIDR: &str = "10.88.0.0/24";
 /// The issuer in the tokens of service accounts.
 pub const TOKEN_ISSUER: &str = "https://10.77.0.1:6443";
 const SERVICE_CIDR: &str = "10.96.0.0/16";
@@ -315,7 +314,7 @@ conf_dir = \"{folder}/cni\"
     }
 
     /// The outside PID of the machine's init process.
-    pub fn init_pid(&self) -> String {
+    fn init_pid(&self) -> String {
         let id = self.init.id();
         let children = fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap_or_default();
         children.split(' ').next().unwrap_or_default().to_owned()
@@ -330,17 +329,11 @@ conf_dir = \"{folder}/cni\"
     /// Builds a command whose `kubectl` can reach only this machine.
     pub fn command_with_kubectl(&self, program: &Path) -> Command {
         let mut command = self.command_inside(program);
-        let (bin_directory, client) = (self.bin_directory(), &self.binaries.client);
-        let path = format!("{}:{}:/usr/bin:/bin", bin_directory.display(), client.display());
+        let path = format!("{}:/usr/bin:/bin", self.binaries.client.display());
         command
             .env("PATH", path)
             .env("KUBECONFIG", self.folder.join("kubeconfig"));
         command
-    }
-
-    /// The first directory on the `PATH` of [`Self::command_with_kubectl`].
-    pub fn bin_directory(&self) -> PathBuf {
-        self.folder.join("bin")
     }
 
     /// Applies the objects, and saves them in a file called `name`.

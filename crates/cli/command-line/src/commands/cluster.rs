@@ -33,8 +33,7 @@ pub struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Render a topology's configuration: one directory per host, or Kubernetes manifests for `kubectl
-    /// apply`.
+    /// Render a topology's configuration: one directory per host.
     Render(RenderArgs),
     /// Print a topology's hosts as an Ansible inventory.
     Inventory {
@@ -313,7 +312,7 @@ pub fn run(args: &ClusterArgs) -> Result<bool> {
 
 fn render(args: &RenderArgs) -> Result<()> {
     let mut topology = Topology::read(&args.topology)?;
-    topology.require_manifest_support()?;
+    topology.require_no_pods()?;
     let selected_host = args.host.clone().map(HostName);
     if let Some(name) = &selected_host {
         topology.host(name)?;
@@ -342,24 +341,6 @@ fn render(args: &RenderArgs) -> Result<()> {
             "shanraq: nothing is encrypted, so anyone on the hosts' network can read all traffic. See \
              \"Move a cluster to TLS\" in docs/how-to/rotate-secrets.md"
         );
-    }
-    if topology.kubernetes.is_some() {
-        topology.require_own_postgres("plain manifests; use the Helm chart")?;
-        let previous_manifest = args.out.join("workloads.yaml");
-        if let Some(problem) = topology::quorum_loss(
-            &topology,
-            &std::fs::read_to_string(&previous_manifest).unwrap_or_default(),
-        ) {
-            anyhow::bail!(
-                "hosts: {problem}. If {} is not deployed, delete it and render again",
-                previous_manifest.display()
-            );
-        }
-        let manifests = topology::manifests(&topology, &secrets);
-        topology::write_host(&args.out, &manifests)?;
-        for file in manifests {
-            println!("{}", args.out.join(file.path).display());
-        }
     }
     let mut files_by_host = Vec::new();
     let hosts = topology.machines();

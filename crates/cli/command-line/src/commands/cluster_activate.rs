@@ -85,13 +85,11 @@ pub fn run(args: &ActivateArgs) -> Result<()> {
     Ok(())
 }
 
-/// Binaries that predate rules version 2 do not report a version.
 fn node_rules_version(address: &str, options: &Options) -> Result<u64> {
-    Ok(
-        fetch_json(address, "/status", HttpRequest::Get, options)?["rules_known"]
-            .as_u64()
-            .unwrap_or(1),
-    )
+    let status = fetch_json(address, "/status", HttpRequest::Get, options)?;
+    status["rules_known"]
+        .as_u64()
+        .context("its status lacks rules_known")
 }
 
 fn projection_rules_version(address: &str, options: &Options) -> Result<u64> {
@@ -100,7 +98,7 @@ fn projection_rules_version(address: &str, options: &Options) -> Result<u64> {
     let line = text
         .lines()
         .find_map(|line| line.strip_prefix(PROJECTION_RULES_METRIC));
-    Ok(line.map_or(Ok(1), str::parse)?)
+    Ok(line.context("its metrics lack the version")?.parse()?)
 }
 
 fn fetch_json(address: &str, path: &str, request: HttpRequest<'_>, options: &Options) -> Result<Value> {

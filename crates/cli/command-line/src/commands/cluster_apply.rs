@@ -1,27 +1,21 @@
 //! `shanraq cluster apply` and `diff`: argument parsing and output for a rolling configuration change. The work is done
 //! in the `rollout` crate.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::Args;
 use local_cluster::{LocalCluster, SupervisedHosts};
-use rollout::{HostManager, PodRollout, Systemd, preview};
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use rollout::{HostManager, Systemd, preview};
+use std::path::PathBuf;
 use topology::{Secrets, Topology};
 
 /// Apply changes in `cluster.toml`, `secrets/` and its certificates to a running cluster.
 ///
 /// Renders all files, copies them to each host, and reloads or restarts services one at a time, each once its
 /// peers are healthy. Does nothing if nothing has changed. An interrupted change is resumed.
-///
-/// On Kubernetes, `kubectl` replaces pods one at a time. If the cluster is unhealthy afterwards, or requests
-/// fail or slow down, all pods are rolled back to their previous images, files and passwords.
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
     #[command(flatten)]
     cluster: ClusterSelection,
-    #[command(flatten)]
-    care: RolloutArgs,
     /// Print what would change and restart, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -76,66 +70,24 @@ impl ClusterSelection {
     }
 }
 
-/// Health checks during a rollout.
-#[derive(Debug, Args)]
-pub struct RolloutArgs {
-    /// Seconds to observe requests before the rollout and after each replaced pod or upgraded host.
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
-    watch: u64,
-    /// Seconds within which the cluster must be healthy again after a restart.
-    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=3_600))]
-    within_seconds: u64,
-    /// The Kubernetes namespace of the pods. Default: the namespace of the current `kubectl` context.
-    #[arg(long, requires = "topology")]
-    namespace: Option<String>,
-}
-
-impl RolloutArgs {
-    pub fn watch_duration(&self) -> Duration {
-        Duration::from_secs(self.watch)
-    }
-
-    pub fn health_timeout(&self) -> Duration {
-        Duration::from_secs(self.within_seconds)
-    }
-
-    pub fn for_pods<'a>(&'a self, topology: &'a Topology, secrets_dir: &'a Path) -> PodRollout<'a> {
-        PodRollout {
-            topology,
-            secrets_dir,
-            namespace: self.namespace.as_deref(),
-            watch_duration: self.watch_duration(),
-            health_timeout: self.health_timeout(),
-        }
-    }
-}
-
 /// Runs the command.
 pub fn run(args: &ApplyArgs) -> Result<()> {
     let (topology, secrets, manager) = args.cluster.open()?;
-    if !args.dry_run {
-        return apply(&topology, &secrets, &*manager, &args.care);
+    if args.dry_run {
+        print_preview(&preview::apply(&topology, &secrets, &*manager)?);
+        return Ok(());
     }
-    require_no_pods(&topology)?;
-    print_preview(&preview::apply(&topology, &secrets, &*manager)?);
+    let is_changed = rollout::roll_out(&topology, &secrets, &*manager, &mut |step| println!("{step}"))?;
+    println!("{}", if is_changed { "done" } else { "nothing has changed" });
     Ok(())
 }
 
 /// Runs `cluster diff`. Returns false if the hosts differ from the topology.
 pub fn diff(cluster: &ClusterSelection) -> Result<bool> {
     let (topology, secrets, manager) = cluster.open()?;
-    require_no_pods(&topology)?;
     let lines = preview::drift(&topology, &secrets, &*manager)?;
     print_preview(&lines);
     Ok(lines.is_empty())
-}
-
-pub fn require_no_pods(topology: &Topology) -> Result<()> {
-    ensure!(
-        topology.kubernetes.is_none(),
-        "kubernetes: changes to pods cannot be previewed here; render the manifests and use `kubectl diff`"
-    );
-    Ok(())
 }
 
 pub fn print_preview(lines: &[String]) {
@@ -143,21 +95,4 @@ pub fn print_preview(lines: &[String]) {
         [] => println!("nothing would change"),
         _ => println!("{}", lines.join("\n")),
     }
-}
-
-/// Applies the change and prints each step.
-pub fn apply(
-    topology: &Topology,
-    secrets: &Path,
-    manager: &dyn HostManager,
-    rollout_args: &RolloutArgs,
-) -> Result<()> {
-    let mut print_step = |step: &str| println!("{step}");
-    let pods = rollout_args.for_pods(topology, secrets);
-    let is_changed = match topology.kubernetes {
-        Some(_) => pods.run(&mut print_step)?,
-        None => rollout::roll_out(topology, secrets, manager, &mut print_step)?,
-    };
-    println!("{}", if is_changed { "done" } else { "nothing has changed" });
-    Ok(())
 }

@@ -1,12 +1,13 @@
 //! `shanraq cluster upgrade`: argument parsing and output for a rolling upgrade. The work is done in the
 //! `rollout` crate.
 
-use super::cluster_apply::{ClusterSelection, RolloutArgs, apply, print_preview, require_no_pods};
+use super::cluster_apply::{ClusterSelection, print_preview};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use rollout::{PostgresUpgrade, PostgresUpgradeGoal, Upgrade, preview};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 /// Upgrade a running cluster to a new shanraq binary, host by host, with a short pause in writes.
 ///
@@ -16,22 +17,22 @@ use std::process::Command;
 #[derive(Debug, Args)]
 pub struct UpgradeArgs {
     /// The new shanraq binary.
-    #[arg(long, required_unless_present_any = ["packages", "pods", "postgres"])]
+    #[arg(long, required_unless_present_any = ["packages", "postgres"])]
     program: Option<PathBuf>,
     /// Restart the services that `apt-get upgrade` updated (PostgreSQL, etcd, HAProxy and others) one at a
     /// time, the primary last. Runs before --program if both are given.
     #[arg(long)]
     packages: bool,
-    /// Replace the pods with the images now in the topology, as `cluster apply` does. Runs after --program if
-    /// both are given. Run this command with the same shanraq version as the images.
-    #[arg(long, requires = "topology", conflicts_with = "dir")]
-    pods: bool,
     #[command(flatten)]
     postgres: PostgresArgs,
     #[command(flatten)]
     cluster: ClusterSelection,
-    #[command(flatten)]
-    care: RolloutArgs,
+    /// Seconds to observe requests before the upgrade and after each upgraded host.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    watch: u64,
+    /// Seconds within which the cluster must be healthy again after a restart.
+    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    within_seconds: u64,
     /// Keep the current rules version. Run `cluster activate` later to activate the new one.
     #[arg(long)]
     keep_rules: bool,
@@ -46,7 +47,7 @@ pub struct UpgradeArgs {
 /// The options of a PostgreSQL major upgrade.
 // Clap waives `requires` if the required option conflicts with a given one, so the whole group needs the conflicts.
 #[derive(Debug, Args)]
-#[group(conflicts_with_all = ["program", "packages", "pods", "keep_rules", "dir"])]
+#[group(conflicts_with_all = ["program", "packages", "keep_rules", "dir"])]
 struct PostgresArgs {
     /// Move to the PostgreSQL major version in the topology's `programs.postgres_directory`. The journal is copied to
     /// staging servers while the nodes write; the ledger then pauses for the switch. Run it again to resume.
@@ -70,7 +71,7 @@ fn upgrade_postgres(args: &UpgradeArgs) -> Result<()> {
         secrets_dir: &secrets,
         host_manager: &*manager,
         staging_port: args.postgres.staging_port,
-        health_timeout: args.care.health_timeout(),
+        health_timeout: Duration::from_secs(args.within_seconds),
     };
     let goal = match (args.dry_run, args.postgres.copy_only, args.postgres.discard) {
         (true, ..) => PostgresUpgradeGoal::Preview,
@@ -98,15 +99,8 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
     });
     let program = resolved.transpose()?;
     let ((topology, secrets, manager), cluster_option) = (args.cluster.open()?, args.cluster.as_option());
-    ensure!(
-        !args.pods || topology.kubernetes.is_some(),
-        "--pods: the topology has no [kubernetes]"
-    );
-    ensure!(
-        topology.machines().next().is_some() || program.is_none() && !args.packages,
-        "all hosts are pods, which get their software from images; set the new images in the topology and use --pods"
-    );
-    if program.is_some() || args.pods {
+    topology.require_no_pods()?;
+    if program.is_some() {
         let is_accepted = args.accept_changes || args.dry_run;
         rollout::upgrade_check::require_accepted(
             &topology,
@@ -117,7 +111,6 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
         )?;
     }
     if args.dry_run {
-        require_no_pods(&topology)?;
         let mut lines = Vec::new();
         for topology in topology.shards().into_iter().rev() {
             if args.packages {
@@ -150,25 +143,15 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
                 secrets_dir: &secrets,
                 host_manager: &*manager,
                 new_binary: program,
-                watch_duration: args.care.watch_duration(),
-                health_timeout: args.care.health_timeout(),
+                watch_duration: Duration::from_secs(args.watch),
+                health_timeout: Duration::from_secs(args.within_seconds),
             };
             upgrade.run(&mut |step| println!("{step}"))?;
         }
     }
-    if args.pods {
-        apply(&topology, &secrets, &*manager, &args.care)?;
-    }
     match program {
-        _ if args.keep_rules => Ok(()),
-        // Nodes in pods support the rules of their image, which must match this binary.
-        _ if args.pods => activate_rules(&std::env::current_exe()?, cluster_option),
-        Some(program) if topology.kubernetes.is_none() => activate_rules(&program, cluster_option),
-        Some(_) => {
-            println!("the rules version is unchanged: the nodes run in pods, so upgrade them with --pods");
-            Ok(())
-        }
-        None => Ok(()),
+        Some(program) if !args.keep_rules => activate_rules(&program, cluster_option),
+        _ => Ok(()),
     }
 }
 
@@ -200,7 +183,6 @@ mod tests {
         assert!(is_accepted("--postgres --copy-only --topology t") && is_accepted("--program p --dir d"));
         for line in [
             "--postgres --dir d",
-            "--pods --dir d",
             "--program p --copy-only",
             "--packages --discard",
         ] {

@@ -1,7 +1,6 @@
 //! `shanraq keys`: argument parsing and output for managing data keys. The work is done in the `key-rotation`
 //! crate.
 
-use crate::commands::cluster_apply::RolloutArgs;
 use crate::commands::keys_provider::ProviderArgs;
 use anyhow::{Context, Result, ensure};
 use clap::{ArgGroup, Args, Subcommand};
@@ -14,6 +13,7 @@ use rollout::Systemd;
 use rollout::http::Endpoint;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use storage::{KeyFile, KeyState, StoredKey};
 use topology::{Secrets, Topology};
 
@@ -58,8 +58,6 @@ enum Action {
 /// Selects the key file and the processes that read it.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("ledger").required(true)))]
-#[command(mut_arg("watch", |arg| arg.help("On Kubernetes, seconds to observe requests after each replaced pod")))]
-#[command(mut_arg("within_seconds", |arg| arg.help("Seconds to wait for a standalone node or a pod at each step")))]
 struct LedgerArgs {
     /// The key file of a standalone node, which is reached at --address.
     #[arg(long, value_name = "FILE", group = "ledger")]
@@ -67,7 +65,7 @@ struct LedgerArgs {
     /// The directory of a local cluster, or the data directory of a standalone node.
     #[arg(long, group = "ledger")]
     dir: Option<PathBuf>,
-    /// The `cluster.toml` of a cluster on dedicated hosts or Kubernetes, with `secrets` next to it.
+    /// The `cluster.toml` of a cluster on dedicated hosts, with `secrets` next to it.
     #[arg(long, group = "ledger")]
     topology: Option<PathBuf>,
     /// The metrics address of a projection that reads a standalone node's key file. Can be repeated.
@@ -76,8 +74,9 @@ struct LedgerArgs {
     /// Use only the key file and contact no process, because the ledger is stopped.
     #[arg(long)]
     offline: bool,
-    #[command(flatten)]
-    rollout: RolloutArgs,
+    /// Seconds to wait for a standalone node at each step.
+    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    within_seconds: u64,
 }
 
 /// Runs the command. Returns false if the status shows a problem.
@@ -85,8 +84,12 @@ pub fn run(args: &KeysArgs) -> Result<bool> {
     let (Action::Status(ledger) | Action::Rotate { ledger, .. } | Action::Rewrap { ledger, .. }) =
         &args.action;
     let run_cluster = |topology: &Topology, secrets_dir: &Path, host_manager: &dyn rollout::HostManager| {
+        if !ledger.offline && !matches!(args.action, Action::Status(_)) {
+            topology.require_no_pods()?;
+        }
         let cluster = Cluster {
-            rollout: ledger.rollout.for_pods(topology, secrets_dir),
+            topology,
+            secrets_dir,
             host_manager,
         };
         match ledger.offline {
@@ -153,7 +156,7 @@ fn standalone(args: &KeysArgs, ledger: &LedgerArgs, key_file: PathBuf) -> Result
 }
 
 fn run_action(args: &KeysArgs, ledger: &LedgerArgs, deployment: &dyn Deployment) -> Result<bool> {
-    let (is_json, timeout) = (args.remote.json, ledger.rollout.health_timeout());
+    let (is_json, timeout) = (args.remote.json, Duration::from_secs(ledger.within_seconds));
     let mut print_step = |step: &str| eprintln!("{step}");
     match &args.action {
         Action::Status(_) => {

@@ -4,13 +4,12 @@ use super::api::{
     Api, CLAIMS, CONFIG_MAPS, JOBS, LEASES, PODS, PROMETHEUS_RULES, Resource, SECRETS, SERVICES,
 };
 use super::keys::Entries;
-use super::quantity;
+use super::{pod_secrets, quantity};
 use crate::ClusterError;
-use crate::pods::objects::Objects;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use topology::{Host, KubernetesObjects, PodFiles, Secrets, Topology, chart};
+use topology::{Host, PodFiles, Secrets, Topology, chart};
 
 /// The Secret that stores the secrets directory and the record.
 pub const KEYS: &str = "shanraq-keys";
@@ -69,13 +68,13 @@ pub fn ensure_service(
     host: &Host,
     previous: Option<IpAddr>,
 ) -> Result<IpAddr, ClusterError> {
-    let desired = chart::service(topology, host);
+    let spec = chart::service_spec(topology, host);
     let service = api.modify(SERVICES, &host.name.0, |service| {
         if service.is_null() {
-            *service = json!({ "metadata": metadata(&host.name.0, None), "spec": desired["spec"] });
+            *service = json!({ "metadata": metadata(&host.name.0, None), "spec": spec });
             service["spec"]["clusterIP"] = json!(previous);
         }
-        service["spec"]["ports"] = desired["spec"]["ports"].clone();
+        service["spec"]["ports"] = spec["ports"].clone();
         Ok(())
     })?;
     match service_address(&service)? {
@@ -157,27 +156,15 @@ pub fn store_keys(api: &Api, entries: &Entries) -> Result<(), ClusterError> {
     put(api, SECRETS, metadata(KEYS, None), "data", &entries.to_data())
 }
 
-/// Fails if new Secrets would take a data key from a pod, or give it a password that PostgreSQL does not know.
+/// Fails if the pods cannot change from their stored Secrets to these.
 pub fn require_compatible_secrets(
     api: &Api,
     desired: &[Value],
     is_changing_passwords: bool,
 ) -> Result<(), ClusterError> {
     let deployed = desired.iter().map(|secret| api.get(SECRETS, name_of(secret)));
-    let deployed = deployed.filter_map(Result::transpose).collect::<Result<_, _>>()?;
-    let [deployed, desired] = [deployed, desired.to_vec()].map(|secrets| {
-        Objects::from(KubernetesObjects {
-            secrets,
-            workloads: Vec::new(),
-        })
-    });
-    deployed.require_data_keys_kept(&desired)?;
-    match is_changing_passwords || deployed.has_same_passwords(&desired) {
-        true => Ok(()),
-        false => Err(ClusterError::Refused(format!(
-            "a password in the Secret {KEYS} has changed; restore it, and use rotation.passwords"
-        ))),
-    }
+    let deployed: Vec<Value> = deployed.filter_map(Result::transpose).collect::<Result<_, _>>()?;
+    pod_secrets::require_compatible(&deployed, desired, is_changing_passwords)
 }
 
 /// Stores the pods' files, and returns their digest for each pod. Each Secret is deleted with its StatefulSet.

@@ -3,24 +3,25 @@
 mod autoscaling;
 mod lost_volume;
 mod origin;
+mod replacement;
 mod rotation;
 mod shards;
 mod site;
 mod witness;
 
-use super::api::{Api, JOBS, PODS, SECRETS, SERVICES, STATEFUL_SETS};
+use super::api::{Api, JOBS, SECRETS, SERVICES, STATEFUL_SETS};
 use super::keys::Entries;
 use super::objects::{self, KEYS};
 use super::operations::Procedures;
 use super::pod_edits::{self, JoiningMember};
 use super::record::Record;
+use super::sets::StatefulSets;
 use super::{Release, active_rules_version};
 use crate::announcement::Announcement;
 use crate::apply::ProgressCallback;
 use crate::etcd_access::EtcdAccess;
 use crate::host_manager::run_to_completion;
-use crate::pods::replacement::{Pods, poll_until};
-use crate::pods::sets::{Pod, StatefulSets};
+use crate::polling::poll_until;
 use crate::remote_status::wait_until_healthy;
 use crate::renew::PatroniClient;
 use crate::request_stats::RequestStats;
@@ -387,23 +388,6 @@ impl Job<'_> {
         ));
         self.record.versions.rules = version;
         self.store()
-    }
-}
-
-impl Pods for Job<'_> {
-    fn timeout(&self) -> Duration {
-        self.setup.timeout
-    }
-
-    /// Fails at once if another release has taken over, because its job waits for this one.
-    fn list_sets(&self) -> Result<Result<StatefulSets, ClusterError>, ClusterError> {
-        let pods = self.api.list(PODS)?;
-        let sets = self.own_sets()?.map_err(ClusterError::Refused);
-        Ok(sets.map(|sets| StatefulSets::parse(&[sets, pods].concat()).expecting_files(&self.digests)))
-    }
-
-    fn remove(&self, pod: &Pod) -> Result<(), ClusterError> {
-        self.api.evict(&pod.name, &pod.uid)
     }
 }
 

@@ -20,7 +20,7 @@ impl Observed for Facts {
         host.name.0 == self.writer.get()
     }
 
-    fn needs_restart(&self, _: &Host, kind: ProcessKind, _: &[PathBuf]) -> bool {
+    fn needs_restart(&self, _: &Host, kind: ProcessKind) -> bool {
         self.forced_restart == Some(kind)
     }
 }
@@ -79,7 +79,7 @@ fn the_strongest_action_wins_and_only_a_restart_waits_for_peers() {
         ("fence.toml tls/patroni/key.pem", None, Reload, ""),
         ("patroni.yml tls/patroni/key.pem", None, Restart, "h2 h3"),
         ("", Some(Patroni), Restart, "h2 h3"),
-        ("ledger-keys", Some(Node), Restart, "h3 h1"),
+        ("node.toml", None, Restart, "h3 h1"),
     ] {
         let (changes, facts) = (on_every_host(&topology, files), Facts::new(forced_restart));
         let first = configuration(&topology, &changes, &facts).next().unwrap();

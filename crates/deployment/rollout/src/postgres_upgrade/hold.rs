@@ -4,7 +4,7 @@
 //! sockets. Raising the limit through the runtime API instead would deadlock HAProxy 2.6.12.
 
 use crate::host_manager::concurrently;
-use crate::pods::replacement::poll_until;
+use crate::polling::poll_until;
 use crate::{ClusterError, HostManager};
 use std::time::Duration;
 use topology::{Host, ProcessKind, Role, Topology};

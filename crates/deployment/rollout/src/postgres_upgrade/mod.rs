@@ -14,7 +14,7 @@ use crate::announcement::Announcement;
 use crate::apply::{ProgressCallback, lock_secrets_dir};
 use crate::etcd_access::EtcdAccess;
 use crate::host_manager::{start_services, stop_services};
-use crate::pods::replacement::poll_until;
+use crate::polling::poll_until;
 use crate::remote_status::{observe_remote, require_healthy, wait_until_healthy};
 use crate::{ClusterError, HostManager};
 use base64::Engine as _;

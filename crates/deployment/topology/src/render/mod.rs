@@ -59,7 +59,7 @@ use crate::{Host, Machine, ProcessKind, Role, Secrets, Topology};
 pub(crate) use alertmanager::{FILE as ALERTMANAGER_FILE, GOSSIP as GOSSIP_FILE};
 pub(crate) use dns::DIRECTORY as DNS_DIRECTORY;
 pub(crate) use etcd_snapshots::FILE as ETCD_SNAPSHOTS_FILE;
-pub use kubernetes::{KubernetesObjects, PodFiles, chart, manifests, objects, quorum_loss};
+pub use kubernetes::{PodFiles, chart};
 pub(crate) use link_cap::FILE as LINK_CAP_FILE;
 pub(crate) use log_reader::FILE as LOG_READER_FILE;
 pub use nftables::firewall_rules;

@@ -18,12 +18,12 @@ const FILE: &str = "nftables.conf";
 const VRRP_PROTOCOL: u8 = 112;
 
 /// A port that a host listens on, and who may reach it.
-pub(super) struct PortAccess {
-    pub(super) port: u16,
+struct PortAccess {
+    port: u16,
     /// Hosts with this role, or all hosts if `None`.
-    pub(super) allowed_role: Option<Role>,
+    allowed_role: Option<Role>,
     /// Addresses outside the cluster.
-    pub(super) external_ranges: Vec<AddressRange>,
+    external_ranges: Vec<AddressRange>,
 }
 
 /// The rules and the unit that loads them, if the topology has a `[network]` table.
@@ -44,7 +44,7 @@ pub fn firewall_rules(topology: &Topology, host: &Host) -> Option<String> {
 }
 
 /// The ports that the host listens on. Keep the table in `docs/reference/ports.md` in sync.
-pub(super) fn port_access(topology: &Topology, host: &Host, network: &Network) -> Vec<PortAccess> {
+fn port_access(topology: &Topology, host: &Host, network: &Network) -> Vec<PortAccess> {
     let ports = &topology.ports;
     let processes = topology.processes(host);
     let (applications, administrators) = (&network.applications, &network.administrators);
@@ -89,7 +89,7 @@ pub(super) fn port_access(topology: &Topology, host: &Host, network: &Network) -
             prometheus,
         ),
         (
-            processes.contains(&ProcessKind::Haproxy) && !topology.is_relay_only(host),
+            processes.contains(&ProcessKind::Haproxy),
             Some(ports.balancer_health),
             None,
             prometheus,
@@ -137,12 +137,6 @@ pub(super) fn port_access(topology: &Topology, host: &Host, network: &Network) -
             Some(monitor_ports.logs),
             Some(Role::Node),
             &cluster_only,
-        ),
-        (
-            topology.is_pod(host) && topology.has_monitor_service(host),
-            Some(monitor_ports.logs),
-            None,
-            prometheus,
         ),
         (
             runs(ProcessKind::PostgresExporter),

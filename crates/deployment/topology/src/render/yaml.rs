@@ -1,27 +1,14 @@
 //! Serializes the YAML files of all services in one style.
 //!
-//! Patroni and Kubernetes read YAML 1.1, so strings such as `off`, `0600` and `12:30` must be quoted. Long
+//! Patroni reads YAML 1.1, so strings such as `off`, `0600` and `12:30` must be quoted. Long
 //! lines are never folded, because scripts and operators search these files line by line.
 
 use super::HEADER;
 use serde::Serialize;
-use serde_json::Value;
 
 /// A file with the header comment and one document. Keys keep their order.
 pub fn file(document: &impl Serialize) -> String {
     format!("# {HEADER}\n{}", to_string(document))
-}
-
-/// A file with the header comment and one document per object. Keys are sorted, as `kubectl` prints them.
-pub fn documents(objects: &[Value]) -> String {
-    let mut text = format!("# {HEADER}\n");
-    for object in objects {
-        let mut object = object.clone();
-        object.sort_all_objects();
-        text += "---\n";
-        text += &to_string(&object);
-    }
-    text
 }
 
 fn to_string(document: &impl Serialize) -> String {
@@ -54,15 +41,5 @@ mod tests {
     fn long_strings_stay_on_one_line() {
         let long = ["word"; 100].join(" ");
         assert_eq!(to_string(&json!({ "key": long })), format!("key: {long}\n"));
-    }
-
-    #[test]
-    fn each_object_is_a_document_with_sorted_keys() {
-        let objects = [
-            json!({ "spec": { "b": [1], "a": {} }, "kind": "Pod" }),
-            json!({ "kind": "Job" }),
-        ];
-        let expected = "---\nkind: Pod\nspec:\n  a: {}\n  b:\n    - 1\n---\nkind: Job\n";
-        assert_eq!(documents(&objects), format!("# {HEADER}\n{expected}"));
     }
 }

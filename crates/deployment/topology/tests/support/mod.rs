@@ -93,9 +93,6 @@ patroni = "/var/lib/shanraq/tools/patroni/bin/patroni"
 
 [kubernetes]
 image = "localhost/shanraq:1"
-postgres_image = "localhost/shanraq-postgres:1"
-storage_class = "fast"
-priority_class = "ledger"
 
 [[hosts]]
 name = "etcd-0"

@@ -1,17 +1,19 @@
-//! Deploys rendered manifests, and hands the running cluster to the chart as the manual says.
+//! Deploys the manifests that release 0.5.0 renders, and hands the running cluster to the chart as the manual says.
 
-use super::{DEFAULT_IMAGE, Release, SMALL};
-use crate::kubernetes::TOPOLOGY;
-use crate::kubernetes::changes::without_readers;
-use crate::kubernetes::cluster::Cluster;
-use crate::kubernetes::image::IMAGE_NAME;
+use super::{OLD_IMAGE, Release, SMALL};
+use crate::kubernetes::image;
 use crate::kubernetes::machine::write_private;
 use crate::steady::Workload;
-use crate::suite::WRITE_CLIENTS;
+use crate::suite::{WRITE_CLIENTS, recreate_directory};
 use anyhow::{Result, ensure};
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
 use tooling::process::capture;
 
+/// The last release that renders manifests.
+pub(super) const COMMIT: &str = "03a8c76f";
+const TOPOLOGY: &str = include_str!("adoption.toml");
 const HANDOVER: [&str; 5] = [
     "delete statefulsets --selector=app.kubernetes.io/name=shanraq --cascade=orphan",
     "delete poddisruptionbudgets,networkpolicies,jobs --selector=app.kubernetes.io/name=shanraq",
@@ -20,30 +22,31 @@ const HANDOVER: [&str; 5] = [
     r#"patch service shanraq --type=merge --patch={"spec":{"selector":{"app.kubernetes.io/instance":null}}}"#,
 ];
 
-pub(super) fn run(release: &Release) -> Result<()> {
-    let topology = without_readers(TOPOLOGY)
-        .replace("recommend = true", "")
-        .replace(IMAGE_NAME, DEFAULT_IMAGE);
-    let cluster = Cluster::in_namespace(
-        release.machine,
-        &release.binaries.shanraq,
-        release.namespace,
-        topology.clone(),
-    )?;
-    capture(
-        release
-            .kubectl_command("apply --filename")
-            .arg(cluster.render(&topology)?),
-    )?;
-    cluster.wait_until_healthy()?;
-    capture(&mut cluster.rollout_command(&topology, "apply")?)?;
-    let mut clients = cluster.start_clients(&release.binaries.checks, WRITE_CLIENTS, Workload::Write)?;
+pub(super) fn run(release: &Release, base_image: &str, old_binary: &Path) -> Result<()> {
+    image::replace_binary(base_image, old_binary, OLD_IMAGE)?;
+    release.machine.load_image(OLD_IMAGE)?;
+    recreate_directory(&release.folder)?;
+    let (file, rendered) = (
+        release.folder.join("cluster.toml"),
+        release.folder.join("rendered"),
+    );
+    fs::write(&file, TOPOLOGY)?;
+    let cluster_command = |binary: &Path, args: &[&str]| {
+        let mut command = release.machine.command_with_kubectl(binary);
+        capture(command.arg("cluster").args(args).arg("--topology").arg(&file))
+    };
+    cluster_command(old_binary, &["render", &format!("--out={}", rendered.display())])?;
+    capture(release.kubectl_command("apply --filename").arg(&rendered))?;
+    release.wait_until_healthy()?;
+    // This enables etcd's authentication.
+    cluster_command(old_binary, &["apply", "--namespace", release.namespace])?;
+    let mut clients = release.start_clients(WRITE_CLIENTS, Workload::Write)?;
     let pods = release.pod_fields("/metadata/uid")?;
 
     let keys = release.machine.folder().join("adopted.json");
     write_private(
         &keys,
-        &capture(&mut cluster.cluster_command(&topology, "helm adopt")?)?,
+        &cluster_command(&release.binaries.shanraq, &["helm", "adopt"])?,
     )?;
     capture(release.kubectl_command("create --filename").arg(keys))?;
     for line in HANDOVER {

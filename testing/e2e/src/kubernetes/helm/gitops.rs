@@ -1,7 +1,6 @@
 //! Operates a cluster as a GitOps tool does that never prunes: it only applies the output of `helm template`.
 
-use super::{DEFAULT_IMAGE, Release, SMALL};
-use crate::kubernetes::changes::NEXT_IMAGE;
+use super::{DEFAULT_IMAGE, NEXT_IMAGE, Release, SMALL};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::time::Duration;

@@ -1,8 +1,7 @@
 //! Tests the Helm chart under load: installs it with its default values, upgrades it, rolls it back, and installs it
 //! again on the volumes that it left.
 
-use super::{DEFAULT_IMAGE, Release, SHORT_WATCH, start_vault};
-use crate::kubernetes::changes::NEXT_IMAGE;
+use super::{DEFAULT_IMAGE, NEXT_IMAGE, Release, SHORT_WATCH, start_vault};
 use crate::steady::SteadyLoad;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};

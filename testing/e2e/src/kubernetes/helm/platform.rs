@@ -96,7 +96,7 @@ fn refuse_missing_image(release: &Release, values: &str) -> Result<()> {
     Ok(())
 }
 
-/// Lets the API server accept KEDA's objects. The test scales the readers itself; the scenario `ramp` runs KEDA.
+/// Lets the API server accept KEDA's objects. The test scales the readers itself; the scenarios `autoscaling` and `ramp` run KEDA.
 fn define_autoscaler_objects(release: &Release) -> Result<()> {
     let definition = |kind: &str| {
         let plural = format!("{}s", kind.to_lowercase());

@@ -1,7 +1,7 @@
-//! Installs the previous release's chart and binary, upgrades them in place, and moves the ledger to PostgreSQL 17.
+//! Installs the previous release's chart and binary, upgrades and rolls them back under load, and moves the ledger to PostgreSQL 17.
 
 use super::shards::call;
-use super::{Release, SMALL};
+use super::{OLD_IMAGE, Release, SMALL};
 use crate::kubernetes::image;
 use crate::suite::SETTLE_PERIOD;
 use anyhow::{Result, ensure};
@@ -9,11 +9,10 @@ use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
 use tooling::chroot::DEBIAN_12;
+use tooling::earlier_release::LAST_RELEASE;
 use tooling::process::capture;
 
-const COMMIT: &str = "f6b528b";
-/// Both have PostgreSQL 15.
-const OLD_IMAGE: &str = "localhost/shanraq-postgres:old";
+/// It has PostgreSQL 15, like the old image that is derived from it.
 const UPGRADED_IMAGE: &str = "localhost/shanraq-postgres:pg15";
 
 pub(super) fn run(release: &Release, old_binary: &Path) -> Result<()> {
@@ -21,15 +20,22 @@ pub(super) fn run(release: &Release, old_binary: &Path) -> Result<()> {
     image::replace_binary(UPGRADED_IMAGE, old_binary, OLD_IMAGE)?;
     release.machine.load_image(UPGRADED_IMAGE)?;
     release.machine.load_image(OLD_IMAGE)?;
-    let old = release.with_chart_of(COMMIT)?;
+    let old = release.with_chart_of(LAST_RELEASE)?;
     old.helm(&format!("install {SMALL},image.tag=old"))?;
 
     let mut clients = release.start_writers()?;
     release.expect_failure(&format!("upgrade {SMALL}"), "check", "major version")?;
-    release.helm("upgrade --reuse-values --set=image.tag=pg15")?;
-    let images = release.pod_fields("/spec/containers/0/image")?;
-    ensure!(images.iter().eq([UPGRADED_IMAGE]), "the pods run {images:?}");
-    clients.report("the release is upgraded in place", Duration::ZERO)?;
+    let upgrade = "upgrade --reuse-values --set=image.tag=pg15";
+    for (line, image) in [
+        (upgrade, UPGRADED_IMAGE),
+        ("rollback 1", OLD_IMAGE),
+        (upgrade, UPGRADED_IMAGE),
+    ] {
+        release.helm(line)?;
+        let images = release.pod_fields("/spec/containers/0/image")?;
+        ensure!(images.iter().eq([image]), "the pods run {images:?}");
+        clients.report(&format!("all pods run {image}"), Duration::ZERO)?;
+    }
     clients.finish()?;
 
     release.unpack_keys()?;

@@ -1,6 +1,6 @@
 //! Gives every volume claim a new directory, because the machine has no storage class.
 
-use crate::kubernetes::cluster::IMAGE_UID;
+use crate::kubernetes::image::IMAGE_UID;
 use crate::kubernetes::machine::Machine;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};

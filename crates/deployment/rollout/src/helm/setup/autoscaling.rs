@@ -4,7 +4,7 @@ use super::Job;
 use crate::ClusterError;
 use crate::helm::api::{SCALED_OBJECTS, STATEFUL_SETS};
 use crate::helm::objects::name_of;
-use crate::pods::replacement::poll_until;
+use crate::polling::poll_until;
 use serde_json::Value;
 
 const PAUSED_REPLICAS: &str = "autoscaling.keda.sh/paused-replicas";

@@ -6,7 +6,7 @@ use crate::apply::ProgressCallback;
 use crate::health_check::HealthChecker;
 use crate::helm::objects;
 use crate::helm::pod_edits::JoiningMember;
-use crate::pods::replacement::{Pods as _, poll_until};
+use crate::polling::poll_until;
 use crate::rejoin::replace_etcd_member;
 use topology::{Host, Role};
 

@@ -11,7 +11,7 @@ use crate::helm::logins::{Logins, read_password};
 use crate::helm::operations::{ArchivePoint, OperationState, Origin, guarded_settings};
 use crate::helm::record::Record;
 use crate::helm::sites::{MEMBER_ENTRY, SITE_ENTRY};
-use crate::pods::replacement::{Pods as _, poll_until};
+use crate::polling::poll_until;
 use crate::remote_status::require_healthy;
 use std::fs;
 use std::path::{Path, PathBuf};

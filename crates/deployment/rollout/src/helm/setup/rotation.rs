@@ -8,7 +8,7 @@ use crate::etcd_access::EtcdAccess;
 use crate::health_check::HealthChecker;
 use crate::helm::logins::{Logins, ROLES};
 use crate::helm::operations::KeyRotation;
-use crate::pods::replacement::{Pods as _, poll_until};
+use crate::polling::poll_until;
 use std::cell::RefCell;
 use storage::{FileSystem, KeyFile, KeyState};
 use topology::{KEYS_FILE, ProcessKind, generate_password, postgres_version};

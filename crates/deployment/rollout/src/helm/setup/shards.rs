@@ -7,7 +7,7 @@ use super::{Job, run_own_binary};
 use crate::apply::ProgressCallback;
 use crate::health_check::HealthChecker;
 use crate::http::{self, Endpoint};
-use crate::pods::replacement::poll_until;
+use crate::polling::poll_until;
 use crate::schema::migration_args;
 use crate::shard_databases::schemas;
 use crate::{ClusterError, observe_remote};

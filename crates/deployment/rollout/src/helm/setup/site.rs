@@ -7,7 +7,7 @@ use crate::health_check::REQUEST_TIMEOUT;
 use crate::helm::logins::Logins;
 use crate::helm::pod_edits::JoiningMember;
 use crate::helm::sites::{MEMBER_ENTRY, choose_initial_home, members_down};
-use crate::pods::replacement::{Pods as _, poll_until};
+use crate::polling::poll_until;
 use crate::remote_status::{RemoteStatus, observe_requiring};
 use crate::{ClusterError, observe_region};
 use serde_json::Value;

@@ -7,7 +7,6 @@ use crate::helm::api::SECRETS;
 use crate::helm::keys::Entries;
 use crate::helm::record::Record;
 use crate::helm::{objects, pod_edits, sites};
-use crate::pods::replacement::Pods as _;
 use std::time::{Duration, SystemTime};
 use topology::{OPERATOR_CERT_DIR, Secrets, chart};
 

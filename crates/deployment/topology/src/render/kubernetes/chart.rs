@@ -1,20 +1,23 @@
 //! Renders what the Helm chart cannot: the objects that depend on secrets, or on the addresses that Kubernetes
 //! assigns. Reads no file but `/etc/os-release`. See docs/design/deployment.md.
 
-use super::{
-    PodFiles, files, pod_service, scaling, seen_by_role, shrinks_below_quorum, with_pod_directories, workload,
-};
+use super::{PodFiles, archive, etcd, files};
+use crate::certificates::scaler_identity;
 use crate::kubernetes::POD_ROLES;
-use crate::processes::{ServiceManager, process_spec};
-use crate::render::root_file;
-use crate::{Host, RenderedFile, Role, Secrets, TlsMode, Topology, TopologyError};
-use serde_json::{Value, json};
+use crate::processes::{ProcessSpec, ServiceManager, process_spec};
+use crate::render::prometheus::monitor_key;
+use crate::render::{root_file, scheme};
+use crate::{Directories, Host, ProcessKind, RenderedFile, Role, Secrets, TlsMode, Topology, TopologyError};
+use serde_json::{Map, Value, json};
 use std::net::Ipv4Addr;
 use std::path::Path;
 
 pub use super::rules::prometheus_rule;
+pub use super::service::service_spec;
 pub use super::witness::WitnessSecrets;
 
+/// The mount point of the data volume. `/var/lib/shanraq` itself contains binaries.
+const DATA_MOUNT: &str = "/var/lib/shanraq/data";
 /// The first of the addresses that stand in for those of the Services. Nothing connects to them.
 const FIRST_PLACEHOLDER: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
 
@@ -124,16 +127,11 @@ pub fn resize_refusal(topology: &Topology, etcd_pods: usize, postgres_pods: usiz
             "etcd has {etcd_pods} members, and their number cannot change"
         ));
     }
-    shrinks_below_quorum(Role::Postgres, "postgres", postgres_pods, count(Role::Postgres))
-        .filter(|_| topology.postgres.is_none())
-}
-
-/// The Service of a pod, without an address.
-#[must_use]
-pub fn service(topology: &Topology, host: &Host) -> Value {
-    let mut service = pod_service(topology, host, host.roles[0]);
-    service["spec"]["clusterIP"].take();
-    service
+    // Kubernetes removes surplus pods at once, and any of them may be the primary or a synchronous standby.
+    let (wanted, quorum) = (count(Role::Postgres), postgres_pods.saturating_sub(1));
+    (topology.postgres.is_none() && wanted < quorum).then(|| {
+        format!("postgres would shrink from {postgres_pods} pods to {wanted}, but its quorum needs at least {quorum}")
+    })
 }
 
 /// The Secret of each StatefulSet, with the files and start commands of its pods.
@@ -141,10 +139,11 @@ pub fn service(topology: &Topology, host: &Host) -> Value {
 pub fn pod_secrets(topology: &Topology, secrets: &Secrets) -> Vec<Value> {
     let topology = &with_pod_directories(topology);
     let secret = |role, shard| {
-        let topology = &seen_by_role(topology, topology.kubernetes.as_ref()?, role)
-            .release_site()
-            .shard(shard)
-            .ok()?;
+        let seen_by_role = Topology {
+            archive: archive::for_role(topology, topology.kubernetes.as_ref()?, role),
+            ..topology.clone()
+        };
+        let topology = &seen_by_role.release_site().shard(shard).ok()?;
         let (set_name, hosts) = topology.stateful_set(role)?;
         let pods = hosts.iter().map(|host| {
             let mut pod = PodFiles::render(topology, host, secrets);
@@ -152,7 +151,7 @@ pub fn pod_secrets(topology: &Topology, secrets: &Secrets) -> Vec<Value> {
             pod.files.extend(super::exporters::files(topology, host));
             (host.name.0.as_str(), pod)
         });
-        Some(files::secret(&json!({}), set_name, pods))
+        Some(files::secret(set_name, pods))
     };
     let shards = std::iter::once(0).chain(topology.borrowing_shards());
     shards
@@ -161,16 +160,50 @@ pub fn pod_secrets(topology: &Topology, secrets: &Secrets) -> Vec<Value> {
         .collect()
 }
 
+/// Moves the default data and log directories onto the pod's volume. Ephemeral storage is small, and a pod
+/// that fills it is evicted.
+fn with_pod_directories(topology: &Topology) -> Topology {
+    let mut topology = topology.clone();
+    let defaults = Directories::default();
+    for host in &mut topology.hosts {
+        let dirs = &mut host.directories;
+        if dirs.data == defaults.data {
+            dirs.data = DATA_MOUNT.into();
+        }
+        if dirs.log == defaults.log {
+            dirs.log = dirs.data.join("log");
+        }
+    }
+    topology
+}
+
 /// The archive as the nodes reach it. A setup job that restores has the same mount.
 #[must_use]
 pub fn mounted_archive(topology: &Topology) -> Option<crate::Archive> {
-    super::archive::for_role(topology, topology.kubernetes.as_ref()?, Role::Node)
+    archive::for_role(topology, topology.kubernetes.as_ref()?, Role::Node)
 }
 
-/// The credentials with which Prometheus and KEDA read metrics: `token`, `ca`, `cert` and `key`.
+/// The credentials with which Prometheus and KEDA read metrics: `token`, `ca`, `cert` and `key`. KEDA uses a custom
+/// CA only together with a client certificate.
 #[must_use]
 pub fn metrics_credentials(topology: &Topology, secrets: &Secrets) -> Value {
-    scaling::credentials(topology, secrets).into()
+    let mut parameters: Map<String, Value> =
+        Map::from_iter([("token".to_owned(), monitor_key(secrets).into())]);
+    let certificates = secrets
+        .certificates
+        .as_ref()
+        .filter(|_| scheme(topology) == "https");
+    if let Some(certificates) = certificates
+        && let Some(pair) = certificates.pairs.get(&scaler_identity())
+    {
+        let texts = [
+            ("ca", &certificates.ca_bundle),
+            ("cert", &pair.certificate),
+            ("key", &pair.key),
+        ];
+        parameters.extend(texts.map(|(name, text)| (name.to_owned(), text.as_str().into())));
+    }
+    parameters.into()
 }
 
 /// One file per container, from which `shanraq cluster helm start` reads its command. The templates therefore need
@@ -179,8 +212,28 @@ fn start_commands(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
     let kinds = topology.processes(host).into_iter();
     let processes = kinds.filter_map(|kind| process_spec(topology, host, kind, ServiceManager::Kubelet));
     let file = |process| {
-        let command = json!(workload::command(host, &process));
+        let command = json!(container_command(host, &process));
         root_file(&format!("start/{}", process.kind), command.to_string())
     };
     processes.map(file).collect()
+}
+
+fn container_command(host: &Host, process: &ProcessSpec) -> Vec<String> {
+    let path = process.program.to_string_lossy();
+    match process.kind {
+        ProcessKind::Etcd | ProcessKind::GlobalEtcd => etcd::start_command(host, &path),
+        ProcessKind::Maintenance if !process.environment.is_empty() => {
+            let mut words = vec!["/usr/bin/env".to_owned()];
+            words.extend(
+                process
+                    .environment
+                    .iter()
+                    .map(|(name, value)| format!("{name}={value}")),
+            );
+            words.push(path.into_owned());
+            words.extend_from_slice(&process.arguments);
+            words
+        }
+        _ => [&[path.into_owned()], &process.arguments[..]].concat(),
+    }
 }

@@ -37,12 +37,6 @@ pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
     ]
 }
 
-/// The pre-stop command, which runs before etcd receives SIGTERM.
-pub fn pre_stop_command(host: &Host) -> [String; 2] {
-    let script = host.directories.config.join(PRE_STOP_SCRIPT);
-    ["/bin/sh".to_owned(), script.display().to_string()]
-}
-
 /// A script that transfers etcd's leadership before shutdown. Lease requests go through the leader; while it
 /// stops, Patroni may fail to renew its leader key and demote the primary. The script uses `etcdctl` because,
 /// with authentication enabled, etcd's gateway rejects member certificates.

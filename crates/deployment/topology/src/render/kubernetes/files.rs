@@ -2,7 +2,7 @@
 //! services start. A Secret mount alone is not enough: many files must be owned by their reader and
 //! inaccessible to others.
 
-use super::{Component, etcd, readiness_probe};
+use super::{etcd, readiness_probe};
 use crate::files::{RenderedFile, write_host};
 use crate::processes::required_directories;
 use crate::{Host, Machine, POSTGRES_CA_FILE, Role, Secrets, Topology, TopologyError, postgres_version};
@@ -18,10 +18,6 @@ use std::path::{Path, PathBuf};
 /// Files that only machines need: units, directories and kernel settings. In a pod, etcd uses environment
 /// variables.
 const MACHINE_ONLY: [&str; 5] = ["systemd", "tmpfiles", "sysctl", "etcd.yml", "global-etcd.yml"];
-/// The schema owner's password file, relative to the configuration directory.
-pub(super) const OWNER_PASSWORD_FILE: &str = "owner.password";
-/// The CA bundle that the schema job trusts.
-pub(super) const CA_BUNDLE_FILE: &str = "tls/authorities.pem";
 /// Holds `programs.postgres_directory`. It is not a field of [`PodFiles`], because older images reject unknown fields.
 const POSTGRES_DIRECTORY_FILE: &str = "postgres_directory";
 /// A larger CA bundle is stored once per Secret, which holds only 1 MiB. A cloud's bundle can have 170 kB.
@@ -54,10 +50,7 @@ impl PodFiles {
         files.extend(readiness_probe::file(topology, host));
         files.extend(etcd::files(topology, host));
         // etcd's pods share the image, and a wrong one would upgrade etcd irreversibly before PostgreSQL refuses it.
-        let is_postgres_in_pods = !topology.machines().any(|it| it.has(Role::Postgres));
-        if is_postgres_in_pods
-            && (host.has(Role::Postgres) || host.has(Role::Etcd) || host.has(Role::GlobalEtcd))
-        {
+        if host.has(Role::Postgres) || host.has(Role::Etcd) || host.has(Role::GlobalEtcd) {
             let programs = topology.programs.postgres_directory.display().to_string();
             files.push(super::super::root_file(POSTGRES_DIRECTORY_FILE, programs));
         }
@@ -149,11 +142,7 @@ impl PodFiles {
 }
 
 /// A Secret with one key per pod, and one per file that they share.
-pub(super) fn secret<'a>(
-    labels: &Value,
-    name: &str,
-    pods: impl Iterator<Item = (&'a str, PodFiles)>,
-) -> Value {
+pub(super) fn secret<'a>(name: &str, pods: impl Iterator<Item = (&'a str, PodFiles)>) -> Value {
     let mut data = Map::new();
     for (pod, mut files) in pods {
         if let Some(bundle) = files.take_shared_ca() {
@@ -164,37 +153,9 @@ pub(super) fn secret<'a>(
     json!({
         "apiVersion": "v1",
         "kind": "Secret",
-        "metadata": { "name": name, "labels": labels },
+        "metadata": { "name": name },
         "data": data,
     })
-}
-
-/// The Secret with the schema owner's credentials.
-pub(super) fn schema_secret(topology: &Topology, labels: &Value, secrets: &Secrets) -> Value {
-    let config = topology.hosts[0].directories.config.clone();
-    let mut files = vec![super::super::postgres_file(
-        OWNER_PASSWORD_FILE,
-        0o600,
-        format!("{}\n", secrets.owner),
-    )];
-    if let Some(certificates) = &secrets.certificates {
-        files.push(super::super::root_file(
-            CA_BUNDLE_FILE,
-            certificates.ca_bundle.clone(),
-        ));
-    }
-    let pod = PodFiles {
-        config,
-        directories: Vec::new(),
-        files,
-    };
-    let name = super::workload::schema_name(topology);
-    secret(labels, &name, [(Component::Schema.as_str(), pod)].into_iter())
-}
-
-/// A short digest for detecting changes.
-pub(super) fn short_hash(object: &Value) -> String {
-    short_digest(object.to_string().as_bytes())
 }
 
 fn short_digest(bytes: &[u8]) -> String {

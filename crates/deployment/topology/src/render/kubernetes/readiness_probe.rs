@@ -7,7 +7,7 @@ use crate::{DurabilityMode, Host, Role, Topology};
 use std::fmt::Write;
 
 /// Relative to the configuration directory.
-pub const FILE: &str = "question.curl";
+const FILE: &str = "question.curl";
 
 /// The probe for a pod's main service. Returns `None` for a node, whose health endpoint needs no certificate.
 ///

@@ -1,19 +1,13 @@
-//! Checks that the chart's readers follow a load ramp, and that the card vault's chart tokenizes a card.
+//! Checks that the card vault's chart tokenizes a card.
 
-use super::super::autoscalers::Autoscalers;
-use super::super::cluster::IMAGE_UID;
-use super::super::planner::{POLICY, ramp};
 use super::{DEFAULT_IMAGE, NAMESPACE, Release};
+use crate::kubernetes::image::IMAGE_UID;
 use crate::suite::recreate_directory;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use std::fs;
 use tooling::process::{capture, workspace_root};
 
-/// The machine has no DNS, so KEDA finds the planner in a hosts file that only the machine's mount namespace sees.
-const NAME_THE_PLANNER: &str = r#"
-until address=$(kubectl --namespace "$1" get service node-0 --output 'jsonpath={.spec.clusterIP}'); do sleep 3; done
-{ cat /etc/hosts; echo; echo "$address node-0.$1.svc"; } > "$2" && mount --bind "$2" /etc/hosts"#;
 const START_DATABASE: &str = "cd /usr/lib/postgresql/*/bin && ./initdb --no-sync --auth=trust /data/cards &&
 echo 'host all all all trust' >> /data/cards/pg_hba.conf && exec ./postgres -D /data/cards -k /data -h 0.0.0.0";
 /// Creates what the manual asks for. Takes a directory, the binary, the database's URL and the namespace.
@@ -26,40 +20,6 @@ kubectl --namespace "$4" create secret generic cards --from-file card-keys --fro
 kubectl --namespace "$4" create secret tls cards-tls --cert tls.crt --key tls.key
 "$2" cards key create --config cards.toml --name test --permission tokenize,detokenize > api-key"#;
 const CARD: &str = "4111111111111111";
-
-pub(super) fn follow_a_ramp(release: &Release) -> Result<()> {
-    let machine = release.machine;
-    Autoscalers::install_keda()?.start(machine)?;
-    let mut policy = toml::from_str::<Value>(POLICY)?["autoscale"].take();
-    let reads_per_node = policy.as_object_mut().and_then(|it| it.remove("reads_per_node"));
-    let values = json!({
-        "reader": { "replicas": 2, "memoryMi": 512, "cpuMillicores": 10 },
-        "node": { "memoryMi": 512, "cpuMillicores": 100 },
-        "autoscaling": { "enabled": true, "readsPerNode": reads_per_node, "planner": policy },
-    });
-    let file = machine.folder().join("planner-values.json");
-    fs::write(&file, values.to_string())?;
-    let mut shell = machine.command_with_kubectl("sh".as_ref());
-    shell
-        .args(["-c", NAME_THE_PLANNER, "sh", NAMESPACE])
-        .arg(machine.folder().join("hosts"));
-    machine.spawn("planner-name", shell)?;
-    release.helm(&format!("install --values={}", file.display()))?;
-    release.unpack_keys()?;
-    let address = format!("https://{}", release.api_address()?);
-    let operator = release.operator();
-    ramp(
-        |count, workload| operator.start_clients(&release.binaries.checks, &address, count, workload),
-        |count| {
-            machine.wait_until(&format!("{count} readers are ready"), || {
-                let ready =
-                    release.kubectl("get statefulset reader --output=jsonpath={.status.readyReplicas}")?;
-                ensure!(ready.parse::<u64>().unwrap_or(0) == count, "{ready:?} are ready");
-                Ok(())
-            })
-        },
-    )
-}
 
 /// Starts a PostgreSQL pod that stands for the bank's database, and returns its URL.
 fn start_database(release: &Release) -> Result<String> {

@@ -1,52 +1,36 @@
-//! Replaces a cluster's outdated pods one at a time. `cluster apply` does so through `kubectl`, and the chart's job through the API.
+//! Replaces a cluster's outdated pods one at a time.
 
-use super::sets::{Pod, StatefulSets};
+use super::Job;
 use crate::ClusterError;
 use crate::apply::ProgressCallback;
+use crate::helm::api::PODS;
+use crate::helm::sets::{Pod, StatefulSets};
+use crate::polling::poll_until;
 use crate::remote_status::RemoteStatus;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 /// A new pod may get its files from the kubelet's cache once more, but not forever.
 const REPLACEMENTS_PER_POD_MAX: u32 = 3;
-/// Not shorter, because each poll starts a `kubectl` process and queries Kubernetes.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Retries until `attempt` yields a value instead of a reason to wait. Errors are retried too, because
-/// Kubernetes may be briefly unavailable.
-pub(crate) fn poll_until<T>(
-    timeout: Duration,
-    mut attempt: impl FnMut() -> Result<Result<T, String>, ClusterError>,
-) -> Result<T, ClusterError> {
-    let started = Instant::now();
-    loop {
-        match attempt().unwrap_or_else(|error| Err(error.to_string())) {
-            Ok(found) => return Ok(found),
-            Err(problems) if started.elapsed() > timeout => {
-                let seconds = timeout.as_secs();
-                return Err(ClusterError::Timeout { seconds, problems });
-            }
-            Err(_) => std::thread::sleep(POLL_INTERVAL),
-        }
+impl Job<'_> {
+    /// The outer error is retried. The inner one ends the rollout at once: another release has taken over, and its job
+    /// waits for this one.
+    fn list_sets(&self) -> Result<Result<StatefulSets, ClusterError>, ClusterError> {
+        let pods = self.api.list(PODS)?;
+        let sets = self.own_sets()?.map_err(ClusterError::Refused);
+        Ok(sets.map(|sets| StatefulSets::parse(&[sets, pods].concat()).expecting_files(&self.digests)))
     }
-}
 
-/// Access to the pods of one cluster.
-pub(crate) trait Pods {
-    /// How long a wait may take.
-    fn timeout(&self) -> Duration;
-
-    /// The outer error is retried. The inner one ends the rollout at once.
-    fn list_sets(&self) -> Result<Result<StatefulSets, ClusterError>, ClusterError>;
-
-    fn remove(&self, pod: &Pod) -> Result<(), ClusterError>;
+    pub(super) fn remove(&self, pod: &Pod) -> Result<(), ClusterError> {
+        self.api.evict(&pod.name, &pod.uid)
+    }
 
     /// Polls the pods until `find_problems` returns none.
-    fn wait_for_pods(
+    pub(super) fn wait_for_pods(
         &self,
         find_problems: fn(&StatefulSets) -> Vec<String>,
     ) -> Result<StatefulSets, ClusterError> {
-        poll_until(self.timeout(), || {
+        poll_until(self.setup.timeout, || {
             let sets = self.list_sets()?;
             let problems = sets.as_ref().map(find_problems).unwrap_or_default();
             Ok(problems
@@ -57,7 +41,7 @@ pub(crate) trait Pods {
     }
 
     /// Such pods serve nothing, the others would wait for them, and this change may be what repairs them.
-    fn replace_unready_pods(&self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
+    pub(super) fn replace_unready_pods(&self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
         let sets = self.wait_for_pods(StatefulSets::unobserved_changes)?;
         for pod in sets.outdated().filter(|pod| !pod.is_ready) {
             progress(&format!("replacing {}, which is not ready", pod.name));
@@ -67,7 +51,7 @@ pub(crate) trait Pods {
     }
 
     /// Calls `replace` for each outdated pod once all are ready. The leaders that `observe` finds go last.
-    fn replace_in_turn(
+    pub(super) fn replace_in_turn(
         &self,
         observe: impl Fn() -> Result<Option<RemoteStatus>, ClusterError>,
         mut replace: impl FnMut(&Pod, Option<RemoteStatus>) -> Result<(), ClusterError>,

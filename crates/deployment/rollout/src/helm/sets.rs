@@ -68,17 +68,6 @@ impl StatefulSets {
         self
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    pub fn has_pod(&self, host: &HostName) -> bool {
-        self.0
-            .iter()
-            .flat_map(|set| &set.pods)
-            .any(|pod| pod.name == host.0)
-    }
-
     /// The pods that are to be replaced.
     pub fn outdated(&self) -> impl Iterator<Item = &Pod> {
         self.0.iter().flat_map(StatefulSet::outdated)

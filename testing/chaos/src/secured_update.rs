@@ -97,11 +97,12 @@ pub fn run(new_binary: &Path) {
         "a node was not upgraded"
     );
     check("upgraded with the old rules");
-    hosts.operate(old_binary, "apply");
+    // The new release's configuration is one that both binaries accept.
     hosts.operate(
         old_binary,
         &format!("upgrade --keep-rules --program={}", old_binary.display()),
     );
+    hosts.operate(old_binary, "apply");
     assert!(
         !HOSTS.into_iter().any(|host| hosts.is_new(host)),
         "a node was not rolled back"
@@ -151,20 +152,28 @@ struct Hosts<'a> {
 }
 
 impl Hosts<'_> {
-    /// Runs a `cluster` command of this binary, and waits until the binary finds the cluster healthy.
+    /// Runs a `cluster` command of this binary, and waits until the binary finds no problem but the inactive rules.
     fn operate(&self, binary: &Path, line: &str) {
-        let succeeds = |line: &str| {
+        let command = |line: &str| {
             let mut command = tooling::binary::isolated(binary);
             command
                 .arg("cluster")
                 .args(line.split(' '))
                 .arg("--dir")
                 .arg(self.cluster.path());
-            command.status().expect("the binary starts").success()
+            command
         };
-        assert!(succeeds(line), "`{} cluster {line}` failed", binary.display());
+        let status = command(line).status().expect("the binary starts");
+        assert!(status.success(), "`{} cluster {line}` failed", binary.display());
         wait_with_backoff(&format!("healthy after `{line}`"), || {
-            succeeds("status").then_some(())
+            let output = command("status --json").output().expect("the binary starts");
+            let status: Value = serde_json::from_slice(&output.stdout).ok()?;
+            let is_expected = |problem: &Value| problem.to_string().contains("NOD-0055");
+            status["problems"]
+                .as_array()?
+                .iter()
+                .all(is_expected)
+                .then_some(())
         });
     }
 

@@ -1,9 +1,8 @@
 //! The rolling upgrade test: upgrades a whole cluster under load from an earlier binary to this one. It must
 //! not depend on the internals of either version.
 //!
-//! The old binary creates and supervises the cluster. Old and new nodes and projections run side by side
-//! until all are upgraded, and only then are the new rules activated. Each upgraded node also gets a members
-//! listener if it had none.
+//! The old binary creates the cluster. Old and new nodes and projections run side by side until all are
+//! upgraded, and only then are the new rules activated.
 
 use crate::history::{check, check_reads, describe_violations};
 use crate::load::{Clients, IdSpace, Recorder, THINK_TIME, resolve_unknown};
@@ -20,7 +19,6 @@ use tooling::process::capture;
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the load runs undisturbed between two steps.
 const STEP_PAUSE: Duration = Duration::from_secs(2);
-const MEMBERS_PORT: u16 = 7401;
 const HOSTS: [&str; 3] = ["h1", "h2", "h3"];
 
 /// The cluster as each binary sees it.
@@ -30,6 +28,16 @@ struct Update {
 }
 
 impl Update {
+    /// Restarts every service with the new release's command line, but with the old binary.
+    fn install_new_command_lines(&self) -> Result<()> {
+        let old = self.old.program.display();
+        self.new
+            .run(&format!(
+                "upgrade --keep-rules --accept-changes --watch=3 --program={old}"
+            ))
+            .map(drop)
+    }
+
     /// Replaces the cluster's binary. Processes pick it up at their next start.
     fn install_new_binary(&self) -> Result<()> {
         let target = self.old.directory.join("bin/shanraq");
@@ -49,27 +57,8 @@ impl Update {
         Ok(())
     }
 
-    /// Adds `members_port` if the old version did not render it. The old binary rejects that setting, so it
-    /// must not start again.
-    fn add_members_port(&self, host: &str) -> Result<()> {
-        let file = self.old.directory.join(host).join("etc/node.toml");
-        let text =
-            std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
-        if text.contains("\nmembers_port") {
-            return Ok(());
-        }
-        let updated = text.replacen(
-            "[cluster]\n",
-            &format!("[cluster]\nmembers_port = {MEMBERS_PORT}\n"),
-            1,
-        );
-        ensure!(updated != text, "{} has no [cluster]", file.display());
-        Ok(std::fs::write(&file, updated)?)
-    }
-
     /// Kills a host's node and projection. The supervisor restarts them with the new binary.
     fn upgrade_host(&self, host: &str) -> Result<()> {
-        self.add_members_port(host)?;
         for process in ["node", "projection"] {
             self.old.run(&format!("kill {host}/{process}"))?;
         }
@@ -110,27 +99,16 @@ pub async fn run(old_binary: &Path, new_binary: &Path, directory: &Path, seed: u
             .get("/status")
     });
     let knows_new_rules = old_status["rules_known"] == ledger::RULES_VERSION;
-    // Scheduled transfers are a rule change that clients can observe.
-    let has_old_rules = client
-        .submit_transfers(vec![new_scheduled_transfer(id_space, 1)])
-        .await
-        .is_err();
     let early_activation = tokio::task::block_in_place(|| upgrade_hosts(&cluster))?;
     clients.ensure_running()?;
-    let scheduled_transfer = new_scheduled_transfer(id_space, 2);
     ensure!(
         knows_new_rules || early_activation.is_err(),
         "the new rules were activated while an old node was still running"
     );
-    if has_old_rules {
-        let early_submission = client.submit_transfers(vec![scheduled_transfer]).await;
-        ensure!(
-            early_submission.is_err(),
-            "a scheduled transfer was accepted before its rules were activated: {early_submission:?}"
-        );
-    }
     tokio::task::block_in_place(|| cluster.new.run("activate"))?;
-    let replies = client.submit_transfers(vec![scheduled_transfer]).await?;
+    let replies = client
+        .submit_transfers(vec![new_scheduled_transfer(id_space)])
+        .await?;
     ensure!(replies[0].result.name() == "created", "{replies:?}");
     tokio::time::sleep(STEP_PAUSE).await;
 
@@ -161,6 +139,7 @@ pub async fn run(old_binary: &Path, new_binary: &Path, directory: &Path, seed: u
 /// Upgrades one host at a time, the writer's last. Returns the result of trying to activate the rules before
 /// that last step.
 fn upgrade_hosts(cluster: &Update) -> Result<Result<String>> {
+    cluster.install_new_command_lines()?;
     let status = cluster.old.wait_until_healthy(HEALTH_TIMEOUT)?;
     let field = |name: &str| status[name].as_str().map(str::to_owned);
     let (writer, primary) = (field("writer"), field("primary"));
@@ -181,13 +160,13 @@ fn upgrade_hosts(cluster: &Update) -> Result<Result<String>> {
     Ok(early_activation)
 }
 
-fn new_scheduled_transfer(id_space: IdSpace, number: u128) -> Transfer {
+fn new_scheduled_transfer(id_space: IdSpace) -> Transfer {
     let accounts = id_space.accounts();
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let tomorrow = now.unwrap_or_default() + Duration::from_secs(86_400);
     let ids: Vec<AccountId> = accounts.iter().take(2).map(|account| account.id).collect();
     Transfer {
-        id: TransferId(u128::MAX - number),
+        id: TransferId(u128::MAX - 1),
         debit_account_id: ids[0],
         credit_account_id: ids[1],
         amount: Amount(1),

@@ -36,7 +36,9 @@ pub use control::{ControlAction, ControlRequest, Target, send};
 pub use etcd_leader::move_etcd_leader;
 pub use impair::{ImpairedLink, Impairment, impair};
 pub use links::{Partition, heal, namespace, partition};
-pub use local::{HostMode, Layout, LocalCluster, prepare, prepare_layout, prepare_regions};
+pub use local::{
+    HostMode, Layout, LocalCluster, end_supervisor_of_other_build, prepare, prepare_layout, prepare_regions,
+};
 pub use process_table::ProcessState;
 pub use regions::{EDGES_MAX, RegionLayout};
 pub use relay::relay;

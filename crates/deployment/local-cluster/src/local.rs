@@ -166,12 +166,36 @@ pub fn prepare_layout(
 /// Ends the supervisor, which would not know the new hosts. All other processes keep running.
 fn replace_topology(directory: &Path, topology: &Topology) -> Result<(), ClusterError> {
     topology.check()?;
+    end_supervisor(directory)?;
+    write_topology(&directory.join("cluster.toml"), topology)
+}
+
+/// Ends the supervisor if it is another build than this process, because it knows only its own command lines. All other
+/// processes keep running. Returns true if the caller must start the next supervisor.
+///
+/// # Errors
+/// The process is not root, or the process table is damaged.
+pub fn end_supervisor_of_other_build(directory: &Path) -> Result<bool, ClusterError> {
+    require_root("restarts the cluster's processes")?;
+    let supervisor = ProcessTable::read(directory)?.supervisor;
+    let Some(supervisor) = supervisor.filter(|it| it.is_alive()) else {
+        return Ok(false);
+    };
+    let version_of = |process: &str| rollout::binary_version(&Path::new("/proc").join(process).join("exe"));
+    if version_of(&supervisor.process_id.to_string())? == version_of("self")? {
+        return Ok(false);
+    }
+    end_supervisor(directory)?;
+    Ok(true)
+}
+
+fn end_supervisor(directory: &Path) -> Result<(), ClusterError> {
     if let Some(supervisor) = ProcessTable::read(directory)?.supervisor {
         while supervisor.signal(Signal::KILL) {
             std::thread::sleep(Duration::from_millis(10));
         }
     }
-    write_topology(&directory.join("cluster.toml"), topology)
+    Ok(())
 }
 
 /// Hosts of a local cluster are distinguished by IP address, and their namespaces use IPv4.

@@ -154,6 +154,11 @@ pub trait HostManager: Sync {
     /// Starts a service unless it is running.
     fn start(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError>;
 
+    /// Makes the next start of each service use its unit file as it is now. Only systemd reads those files.
+    fn reread_units(&self, _host: &Host) -> Result<(), ClusterError> {
+        Ok(())
+    }
+
     /// The services among `kinds` whose binary was replaced on disk after they started.
     fn services_with_replaced_binary(
         &self,
@@ -198,6 +203,10 @@ impl HostManager for Systemd {
     fn start(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {
         self.run(host, r#"systemctl start "$1""#, &[unit_name(kind)], &[])
             .map(drop)
+    }
+
+    fn reread_units(&self, host: &Host) -> Result<(), ClusterError> {
+        self.run(host, "systemctl daemon-reload", &[], &[]).map(drop)
     }
 
     fn restart(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {

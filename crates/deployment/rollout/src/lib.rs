@@ -7,7 +7,7 @@
 //! # File map
 //!
 //! - Installing: `setup.rs`. Previewing a change: `preview.rs`. Applying it: `apply.rs`.
-//! - The order of restarts: `plan.rs`. Upgrade and rollback: `upgrade.rs`.
+//! - The order of restarts: `plan.rs`. Upgrade and rollback: `upgrade.rs`, `command_lines.rs`.
 //! - Health checks: `health_check.rs`. When a change counts as degraded: `request_stats.rs`.
 //! - Cluster status: `remote_status.rs`. Switchover: `handover.rs`. Rejoining a host: `rejoin.rs`.
 //! - Restoring an etcd snapshot: `etcd_restore.rs`.
@@ -18,6 +18,7 @@
 
 mod announcement;
 mod apply;
+mod command_lines;
 pub mod credentials;
 pub mod data_keys;
 pub mod doctor;
@@ -71,4 +72,4 @@ pub use rejoin::rejoin;
 pub use remote_status::{RemoteHostStatus, RemoteProcessStatus, RemoteStatus, observe_remote};
 pub use renew::restart_replaced_services;
 pub use setup::{install, install_all, install_host, missing_software};
-pub use upgrade::Upgrade;
+pub use upgrade::{Upgrade, binary_version};

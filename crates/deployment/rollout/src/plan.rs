@@ -8,9 +8,16 @@ use topology::ProcessKind::{self, *};
 use topology::ReloadAction::{self, Reload, Restart};
 use topology::{Host, HostName, HostSelection, TlsMode, Topology, reload_action, rollout_order};
 
-/// The services that run the Shanraq binary, in restart order.
-const SHANRAQ_SERVICES: [ProcessKind; 6] =
-    [Node, Projection, Maintenance, PgbouncerExporter, LogReader, Probe];
+/// The services that run the Shanraq binary, in restart order. The shipper runs it to deliver lines.
+const SHANRAQ_SERVICES: [ProcessKind; 7] = [
+    Node,
+    Projection,
+    Maintenance,
+    PgbouncerExporter,
+    LogReader,
+    Probe,
+    Shipper,
+];
 /// Third-party services in restart order.
 const THIRD_PARTY_SERVICES: [ProcessKind; 14] = [
     Etcd,

@@ -182,7 +182,10 @@ pub fn upgrade(
     binary_version(new_binary)?;
     let bytes = std::fs::read(new_binary).map_err(|error| ClusterError::io("read", new_binary, error))?;
     let (new_digest, status) = (sha256_hex(&bytes), require_healthy(topology, secrets_dir)?);
-    let mut lines = vec!["the schemas would be migrated, if the new binary has newer ones".to_owned()];
+    let mut lines = vec![
+        "the services would get this release's command lines".to_owned(),
+        "the schemas would be migrated, if the new binary has newer ones".to_owned(),
+    ];
     for host in plan::machines(topology, status.writer.as_ref()) {
         let name = &host.name;
         lines.push(match binary_digest(topology, host, host_manager)? == new_digest {

@@ -1,7 +1,7 @@
 //! Upgrades the Shanraq binary of a running cluster host by host, checks the cluster after each host, and
 //! rolls back if it degrades.
 //!
-//! This module must not change configuration files; the `apply` module does that.
+//! Of the configuration, it changes only the services' command lines; the `apply` module changes the rest.
 
 use crate::announcement::Announcement;
 use crate::handover::hand_over;
@@ -10,7 +10,7 @@ use crate::host_manager::{is_this_machine, run_to_completion};
 use crate::remote_status::{RemoteStatus, require_healthy, wait_until_healthy};
 use crate::request_stats::RequestStats;
 use crate::schema::{SetupKind, migration_args};
-use crate::{ClusterError, HostManager, plan};
+use crate::{ClusterError, HostManager, command_lines, plan};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -56,6 +56,10 @@ impl Upgrade<'_> {
         let binary_bytes =
             fs::read(self.new_binary).map_err(|e| ClusterError::io("read", self.new_binary, e))?;
         announcement.begin();
+        // A rollback keeps them, because the previous binary accepts them too.
+        for host in &self.topology.hosts {
+            command_lines::install(self.topology, host, self.host_manager)?;
+        }
         let can_roll_back = self.migrate(&status, &binary_bytes, progress)?;
         let baseline = RequestStats::measure(self.topology, self.secrets_dir, self.watch_duration)?;
         let mut touched_hosts = Vec::new();
@@ -199,7 +203,10 @@ impl Upgrade<'_> {
 }
 
 /// A binary's version string, which also proves that it runs on this machine.
-pub(crate) fn binary_version(binary: &Path) -> Result<String, ClusterError> {
+///
+/// # Errors
+/// The file is not a Shanraq binary that runs here.
+pub fn binary_version(binary: &Path) -> Result<String, ClusterError> {
     let output = Command::new(binary).arg("--version").output();
     let output = output.map_err(|e| ClusterError::io("run", binary, e))?;
     let version = String::from_utf8_lossy(&output.stdout).trim().to_owned();

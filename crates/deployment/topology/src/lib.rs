@@ -98,8 +98,9 @@ pub use projection_server::{ProjectionServer, SchemaOwner};
 pub use regions::{Link, Region, RegionKind, View};
 pub use reload::{HostSelection, ReloadAction, reload_action, rollout_order, sole_reader};
 pub use render::{
-    KEYS_FILE, LEDGER, OBJECTIVES, Objective, PASSWORDS_FILE, PodFiles, RATE_EVERY_S, chart, firewall_rules,
-    initdb_options, link_settings, patroni_settings, probe_increase, render, server_settings,
+    KEYS_FILE, LEDGER, OBJECTIVES, Objective, PASSWORDS_FILE, PodFiles, RATE_EVERY_S, chart,
+    command_line_file, firewall_rules, initdb_options, link_settings, patroni_settings, probe_increase,
+    render, server_settings,
 };
 pub use scram::verifier as scram_verifier;
 pub use second_archive::ArchiveAddress;

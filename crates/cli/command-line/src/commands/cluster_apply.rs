@@ -5,7 +5,7 @@ use anyhow::Result;
 use clap::Args;
 use local_cluster::{LocalCluster, SupervisedHosts};
 use rollout::{HostManager, Systemd, preview};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use topology::{Secrets, Topology};
 
 /// Apply changes in `cluster.toml`, `secrets/` and its certificates to a running cluster.
@@ -60,6 +60,11 @@ impl ClusterSelection {
             cluster.secrets_dir(),
             Box::new(manager),
         ))
+    }
+
+    /// The cluster's directory, if it is a local one.
+    pub fn local_directory(&self) -> Option<&Path> {
+        self.topology.is_none().then_some(self.dir.as_path())
     }
 
     /// The option that selects the same cluster in another command.

@@ -150,6 +150,18 @@ pub fn run(args: &UpArgs) -> Result<()> {
     }
 }
 
+/// Makes this binary supervise a running cluster, in the background, unless it already does.
+pub fn take_over_supervision(directory: &Path, time_limit: Duration) -> Result<()> {
+    let cluster = LocalCluster::open(directory)?;
+    let program = std::env::current_exe().context("cannot locate this executable")?;
+    if !local_cluster::end_supervisor_of_other_build(cluster.directory())? {
+        return Ok(());
+    }
+    let mut progress = Progress::new();
+    progress.print_step("replacing the supervisor; the cluster keeps running until `shanraq cluster down`");
+    detach(&cluster, &program, progress, time_limit)
+}
+
 /// The process that `up --detach` starts. The startup deadline is enforced by its parent.
 pub fn supervise_until_stopped(directory: &Path) -> Result<()> {
     supervise(

@@ -11,9 +11,10 @@ use std::time::Duration;
 
 /// Upgrade a running cluster to a new shanraq binary, host by host, with a short pause in writes.
 ///
-/// Each host is upgraded once the cluster is healthy. The writer's host goes last, after a switchover. If the
-/// cluster is unhealthy afterwards, or requests fail or slow down, all hosts are rolled back. Finally the new
-/// binary's rules version is activated, which cannot be undone.
+/// Run it with the new binary, whose command lines the services get first. Each host is then upgraded once the
+/// cluster is healthy. The writer's host goes last, after a switchover. If the cluster is unhealthy afterwards,
+/// or requests fail or slow down, all hosts are rolled back. Finally the new binary's rules version is
+/// activated, which cannot be undone.
 #[derive(Debug, Args)]
 pub struct UpgradeArgs {
     /// The new shanraq binary.
@@ -127,6 +128,9 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
         );
         print_preview(&lines);
         return Ok(());
+    }
+    if let Some(directory) = args.cluster.local_directory().filter(|_| program.is_some()) {
+        super::cluster_up::take_over_supervision(directory, Duration::from_secs(args.within_seconds))?;
     }
     // Shard 0 goes last, so that a failure leaves the original ledger as it was.
     for topology in topology.shards().into_iter().rev() {

@@ -247,6 +247,19 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
     files
 }
 
+/// The file of a host that has the command line with which a service runs the Shanraq binary. It contains no secret.
+#[must_use]
+pub fn command_line_file(topology: &Topology, host: &Host, kind: ProcessKind) -> Option<RenderedFile> {
+    let topology = &*topology.whole().site_of(host);
+    match kind {
+        ProcessKind::Shipper => {
+            let text = shipper::config(topology, host, topology.logs.as_ref()?);
+            Some(root_file(shipper::FILE, text))
+        }
+        _ => systemd::unit(topology, host, kind),
+    }
+}
+
 const HEADER: &str = "Written by `shanraq cluster render` from cluster.toml: change that file, not this one.";
 
 fn root_file(path: &str, text: String) -> RenderedFile {

@@ -21,13 +21,7 @@ pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
     let mut files: Vec<RenderedFile> = topology
         .processes(host)
         .into_iter()
-        .filter_map(|kind| process_spec(topology, host, kind, ServiceManager::Systemd))
-        .map(|spec| {
-            root_file(
-                &format!("systemd/shanraq-{}.service", spec.kind),
-                unit_text(topology, host, &spec),
-            )
-        })
+        .filter_map(|kind| unit(topology, host, kind))
         .collect();
     let mut text = format!("# {HEADER}\n");
     for directory in required_directories(topology, host) {
@@ -46,6 +40,13 @@ pub fn files(topology: &Topology, host: &Host) -> Vec<RenderedFile> {
     );
     files.push(root_file("tmpfiles/shanraq.conf", text));
     files
+}
+
+/// `None` for a process that Patroni starts.
+pub fn unit(topology: &Topology, host: &Host, kind: ProcessKind) -> Option<RenderedFile> {
+    let spec = process_spec(topology, host, kind, ServiceManager::Systemd)?;
+    let path = format!("systemd/shanraq-{kind}.service");
+    Some(root_file(&path, unit_text(topology, host, &spec)))
 }
 
 /// Makes a service wait for the volumes that it writes to. Boot does not wait for `nofail` or `_netdev`

@@ -107,7 +107,7 @@ groups:
         labels:
           resource: processors
       - record: shanraq:capacity:days_left
-        expr: clamp_max(min by (host) (shanraq:hour:memory_free_bytes and on (host) shanraq_history_rows) / scalar(clamp_min((198 * deriv(shanraq:hour:accounts[14d:1h]) + 2.4 * deriv(shanraq:hour:history_rows[14d:1h])) * 86400, 1)), 3650) and on () count_over_time(shanraq:hour:history_rows[14d:1h]) >= 72
+        expr: clamp_max(min by (host) (shanraq:hour:memory_free_bytes and on (host) shanraq_history_rows) / scalar(clamp_min((315 * deriv(shanraq:hour:accounts[14d:1h]) + 2.4 * deriv(shanraq:hour:history_rows[14d:1h])) * 86400, 1)), 3650) and on () count_over_time(shanraq:hour:history_rows[14d:1h]) >= 72
         labels:
           resource: memory
       - record: shanraq:capacity:covariance

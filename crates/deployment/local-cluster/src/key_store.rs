@@ -3,11 +3,12 @@
 //! A node or a command looks for the default store beside its key file, so each key file gets a link there.
 
 use crate::LocalCluster;
+use account_keys::DEFAULT_DIRECTORY;
 use rollout::ClusterError;
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::{DirBuilderExt, lchown, symlink};
 use std::path::Path;
-use topology::{DEFAULT_KEY_STORE, host};
+use topology::host;
 
 /// Creates the store and its links, unless the topology names another store. The key files must be installed.
 pub(crate) fn create_default(cluster: &LocalCluster) -> Result<(), ClusterError> {
@@ -15,9 +16,9 @@ pub(crate) fn create_default(cluster: &LocalCluster) -> Result<(), ClusterError>
     if topology.privacy.is_some() {
         return Ok(());
     }
-    let store = cluster.directory().join(DEFAULT_KEY_STORE);
+    let store = cluster.directory().join(DEFAULT_DIRECTORY);
     if !store.exists() {
-        create(&store, &cluster.secrets_dir().join(DEFAULT_KEY_STORE))
+        create(&store, &cluster.secrets_dir().join(DEFAULT_DIRECTORY))
             .map_err(|e| ClusterError::io("create", &store, e))?;
     }
     let owner = host::lookup_user(topology.node_user().as_str())?;
@@ -31,7 +32,7 @@ pub(crate) fn create_default(cluster: &LocalCluster) -> Result<(), ClusterError>
     configs
         .chain([cluster.secrets_dir()])
         .filter(|directory| directory.exists())
-        .try_for_each(|directory| link(&directory.join(DEFAULT_KEY_STORE), &store))
+        .try_for_each(|directory| link(&directory.join(DEFAULT_DIRECTORY), &store))
 }
 
 /// Starts with the keys in `unpacked`, which the secrets of a recovery bundle have.

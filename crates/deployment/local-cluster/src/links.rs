@@ -5,6 +5,7 @@
 
 use crate::{impair, wan};
 use aws_lc_rs::digest;
+use data_encoding::HEXLOWER;
 use rollout::ClusterError;
 use rollout::system::run;
 use serde::{Deserialize, Serialize};
@@ -30,10 +31,7 @@ pub struct Partition {
 fn directory_tag(directory: &Path) -> String {
     let path = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
     let hash = digest::digest(&digest::SHA256, path.as_os_str().as_encoded_bytes());
-    hash.as_ref()[..2]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    HEXLOWER.encode(&hash.as_ref()[..2])
 }
 
 /// The name of a host's network namespace.

@@ -134,7 +134,7 @@ fn spawn_command(cluster: &LocalCluster, kind: SetupKind) -> Result<Option<Child
     let topology = cluster.topology();
     let is_primary = |host: &&Host| {
         let endpoint = cluster.endpoint(host, topology.ports.patroni);
-        http::get(&endpoint, "/primary", REQUEST_TIMEOUT).is_ok_and(|response| is_promoted_primary(&response))
+        http::get(&endpoint, "/primary", REQUEST_TIMEOUT).is_ok_and(|response| response.is_promoted_leader())
     };
     let servers = topology.database_site();
     let Some(host) = servers.hosts_with(Role::Postgres).find(is_primary) else {
@@ -173,28 +173,4 @@ fn migrate_command(cluster: &LocalCluster, host: &Host, kind: SetupKind) -> User
     }
     let arguments = migration_args(topology, host, &cluster.secrets_dir(), kind);
     (topology.programs.shanraq.clone(), "root", arguments)
-}
-
-/// Whether Patroni's response to `/primary` describes a server that accepts writes. The status alone shows
-/// only who holds the leader key, which a server acquires before it is promoted.
-fn is_promoted_primary(response: &http::HttpResponse) -> bool {
-    let body: Option<serde_json::Value> = serde_json::from_slice(&response.body).ok();
-    let role = body.as_ref().and_then(|body| body["role"].as_str());
-    response.status == 200 && matches!(role, Some("primary" | "master"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn leader_key_holder_is_the_primary_only_after_promotion() {
-        let is_primary = |status, role: &str| {
-            let body = format!(r#"{{"state": "running", "role": "{role}"}}"#).into_bytes();
-            is_promoted_primary(&http::HttpResponse { status, body })
-        };
-        assert!(is_primary(200, "primary"));
-        assert!(!is_primary(200, "replica"), "the promotion is still in progress");
-        assert!(!is_primary(503, "primary"), "the server has lost the leader key");
-    }
 }

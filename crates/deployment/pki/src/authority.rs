@@ -4,6 +4,7 @@
 use crate::certificate::Certificate;
 use crate::identity::check_dns_label;
 use crate::{Identity, PkiError, SubjectAltName};
+use data_encoding::HEXLOWER;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType, SerialNumber, SubjectPublicKeyInfo,
@@ -86,10 +87,7 @@ impl CertificateAuthority {
         let serial = random_serial()?;
         let mut params = CertificateParams::default();
         // Each CA gets a unique name, because OpenSSL looks up the issuer by name.
-        let serial_suffix: String = serial.as_ref()[1..5]
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect();
+        let serial_suffix = HEXLOWER.encode(&serial.as_ref()[1..5]);
         params.distinguished_name = rcgen::DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, scope);
         let name = format!("{} authority {serial_suffix}", &scope[..scope.len().min(40)]);

@@ -1,6 +1,7 @@
 //! Parses X.509 certificates.
 
 use crate::{Identity, SubjectAltName};
+use data_encoding::HEXLOWER;
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 use x509_parser::extensions::GeneralName;
@@ -103,8 +104,8 @@ pub(crate) fn encode_pem(tag: &str, der: &[u8]) -> String {
 }
 
 pub(crate) fn serial_to_hex(bytes: &[u8]) -> String {
-    let significant = bytes.iter().skip_while(|byte| **byte == 0);
-    significant.map(|byte| format!("{byte:02x}")).collect()
+    let leading_zeros = bytes.iter().take_while(|byte| **byte == 0).count();
+    HEXLOWER.encode(&bytes[leading_zeros..])
 }
 
 pub(crate) fn from_unix_seconds(unix_s: i64) -> SystemTime {

@@ -2,6 +2,7 @@
 
 use crate::certificate::{from_unix_seconds, serial_to_hex};
 use crate::{CertificateAuthority, PkiError};
+use data_encoding::HEXLOWER_PERMISSIVE;
 use rcgen::{CertificateRevocationListParams, KeyIdMethod, RevokedCertParams, SerialNumber};
 use std::time::SystemTime;
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
@@ -103,10 +104,11 @@ fn serial_to_bytes(serial: &str) -> Result<Vec<u8>, PkiError> {
     } else {
         format!("0{digits}")
     };
-    let invalid = || PkiError::field("serial", format!("{serial:?} is not hexadecimal"));
-    if digits.is_empty() || !digits.is_ascii() {
-        return Err(invalid());
+    match HEXLOWER_PERMISSIVE.decode(digits.as_bytes()) {
+        Ok(bytes) if !bytes.is_empty() => Ok(bytes),
+        _ => Err(PkiError::field(
+            "serial",
+            format!("{serial:?} is not hexadecimal"),
+        )),
     }
-    let byte = |at: usize| u8::from_str_radix(&digits[at..at + 2], 16).map_err(|_| invalid());
-    (0..digits.len()).step_by(2).map(byte).collect()
 }

@@ -13,12 +13,13 @@ use crate::http::{self, Endpoint};
 use crate::mail::MailProblems;
 use crate::patroni_config::{self, Mode};
 use crate::plan::{self, Observed, Step};
+use crate::polling::wait_until;
 use crate::{ClusterError, HostManager, firewall, operator_credentials};
 use connect::Tls;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 use storage::KeyFile;
 use topology::{
     Host, KEYS_FILE, Machine, PASSWORDS_FILE, ProcessKind, ReloadAction, Role, Secrets, TlsMode, Topology,
@@ -348,17 +349,10 @@ impl<'a> Rollout<'a> {
     }
 
     fn wait_until_healthy(&self, host: &Host, kind: ProcessKind, tls: &Tls) -> Result<(), ClusterError> {
-        let started = Instant::now();
-        while !self.checker.is_healthy(host, kind, tls).unwrap_or(true) {
-            if started.elapsed() > HEALTH_TIMEOUT {
-                return Err(ClusterError::Timeout {
-                    seconds: HEALTH_TIMEOUT.as_secs(),
-                    problems: format!("{}/{kind} is not serving", host.name),
-                });
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        Ok(())
+        let problem = format!("{}/{kind} is not serving", host.name);
+        wait_until(HEALTH_TIMEOUT, &problem, || {
+            self.checker.is_healthy(host, kind, tls).unwrap_or(true)
+        })
     }
 }
 

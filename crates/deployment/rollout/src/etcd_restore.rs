@@ -6,6 +6,8 @@
 use crate::etcd_access::EtcdAccess;
 use crate::health_check::{HealthChecker, REQUEST_TIMEOUT};
 use crate::host_manager::{concurrently, start_services, stop_services};
+use crate::patroni_config::patroni_key;
+use crate::polling::wait_until;
 use crate::regions::require_reachable;
 use crate::{ClusterError, HostManager, http};
 use base64::Engine;
@@ -13,7 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use topology::{DurabilityMode, Host, ProcessKind, Role, Secrets, Topology};
 
 /// A running Patroni or node remembers etcd's later state, and would ignore the restored one.
@@ -21,7 +23,6 @@ const ETCD_CLIENTS: [ProcessKind; 2] = [ProcessKind::Patroni, ProcessKind::Node]
 /// Stands for the last primary in Patroni's `sync` key. No host can have this name.
 const UNKNOWN_PRIMARY: &str = "unknown_primary";
 const TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Unpacks the snapshot on standard input beside the data directory `$1`, for the member that the file `$2` configures.
 /// `etcdctl` verifies the snapshot's checksum.
@@ -89,7 +90,7 @@ pub fn restore_etcd(
 
     report(&format!("starting etcd; its former data is in etcd.{suffix}"));
     start_services(site, manager, &[ProcessKind::Etcd])?;
-    wait_until("etcd has no quorum", || {
+    wait_until(TIMEOUT, "etcd has no quorum", || {
         site.hosts_with(Role::Etcd)
             .all(|host| checker.is_healthy(host, ProcessKind::Etcd, &tls) == Some(true))
     })?;
@@ -102,14 +103,10 @@ pub fn restore_etcd(
     })?;
     let is_leader = |host: &&Host| {
         let endpoint = checker.endpoint(host, site.ports.patroni, &tls);
-        // A candidate holds the leader key while the fence may still turn it down.
-        let status = http::get(&endpoint, "/leader", REQUEST_TIMEOUT)
-            .ok()
-            .filter(|it| it.status == 200);
-        let status = status.and_then(|it| it.json(&endpoint).ok());
-        status.is_some_and(|it| it["role"] == "primary" || it["role"] == "standby_leader")
+        http::get(&endpoint, "/leader", REQUEST_TIMEOUT).is_ok_and(|it| it.is_promoted_leader())
     };
     wait_until(
+        TIMEOUT,
         "PostgreSQL has no leader; see docs/runbooks/primary-lost.md",
         || first.is_empty() || first.iter().any(is_leader),
     )?;
@@ -159,22 +156,4 @@ fn forget_primary(site: &Topology) -> Value {
         );
     }
     json!({ "success": changes })
-}
-
-fn patroni_key(site: &Topology, name: &str) -> String {
-    format!("/service/{}/{name}", site.name)
-}
-
-fn wait_until(problem: &str, condition: impl Fn() -> bool) -> Result<(), ClusterError> {
-    let started = Instant::now();
-    while !condition() {
-        if started.elapsed() > TIMEOUT {
-            return Err(ClusterError::Timeout {
-                seconds: TIMEOUT.as_secs(),
-                problems: problem.to_owned(),
-            });
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
-    Ok(())
 }

@@ -6,6 +6,7 @@
 
 use crate::ClusterError;
 use crate::schema::psql;
+use data_encoding::HEXLOWER;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -184,7 +185,7 @@ impl HostManager for Systemd {
                 run_to_completion(&mut command, &host.name.0, input)
             }
             false => run_to_completion(
-                &mut ssh_command(host, &[quote_script(script, args)]),
+                &mut ssh_command(host, &[quote_script(script, args)?]),
                 &host.name.0,
                 input,
             ),
@@ -389,15 +390,19 @@ pub fn run_locally(host: &Host, script: &str, args: &[String], input: &[u8]) -> 
 }
 
 /// Quotes a script for the remote shell of `ssh`.
-fn quote_script(script: &str, args: &[String]) -> String {
-    let quote = |word: &str| format!("'{}'", word.replace('\'', r"'\''"));
-    let args: String = args.iter().map(|arg| format!(" {}", quote(arg))).collect();
-    format!("sh -c {} sh{args}", quote(script))
+fn quote_script(script: &str, args: &[String]) -> Result<String, ClusterError> {
+    let args = args.iter().map(String::as_str);
+    shell_words(["sh", "-c", script, "sh"].into_iter().chain(args))
+}
+
+/// Joins words so that a shell reads them unchanged.
+pub(crate) fn shell_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<String, ClusterError> {
+    shlex::try_join(words).map_err(|error| ClusterError::Refused(error.to_string()))
 }
 
 /// A digest as `sha256sum` prints it on a host.
 pub(crate) fn sha256_hex(bytes: &[u8]) -> String {
-    storage::hex(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes).as_ref())
+    HEXLOWER.encode(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes).as_ref())
 }
 
 fn tls_mode_arg(tls: TlsMode) -> String {
@@ -504,7 +509,7 @@ mod tests {
             let mut args = vec![self.0.path().join("etc").display().to_string()];
             args.extend(extra_args.iter().map(|arg| (*arg).to_owned()));
             let mut shell = Command::new("sh");
-            shell.args(["-c", &quote_script(script, &args)]);
+            shell.args(["-c", &quote_script(script, &args).unwrap()]);
             run_to_completion(&mut shell, "h2", input).map_err(|error| error.to_string())
         }
 

@@ -74,7 +74,7 @@ fn reconcile_cluster(
     host: &Host,
     mode: Mode,
 ) -> Result<Vec<String>, ClusterError> {
-    let key = STANDARD.encode(format!("/service/{}/config", site.name));
+    let key = STANDARD.encode(patroni_key(site, "config"));
     loop {
         let stored = etcd.request("kv/range", &json!({ "key": key }))?["kvs"][0].take();
         let bytes = stored["value"].as_str().and_then(|it| STANDARD.decode(it).ok());
@@ -95,6 +95,11 @@ fn reconcile_cluster(
             return Ok(drift);
         }
     }
+}
+
+/// The name of one of Patroni's keys in a site's etcd.
+pub(crate) fn patroni_key(site: &Topology, name: &str) -> String {
+    format!("/service/{}/{name}", site.name)
 }
 
 pub(crate) fn is_paused(live: &Value) -> bool {

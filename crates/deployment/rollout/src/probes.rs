@@ -69,6 +69,20 @@ impl PostgresStatus {
     }
 }
 
+impl HttpResponse {
+    /// Whether Patroni's response to `/primary` or `/leader` describes a server that has taken that role. The status
+    /// alone shows only who holds the leader key, which a server acquires before the fence admits it.
+    #[must_use]
+    pub fn is_promoted_leader(&self) -> bool {
+        let body: Value = serde_json::from_slice(&self.body).unwrap_or_default();
+        self.status == 200
+            && matches!(
+                body["role"].as_str(),
+                Some("primary" | "master" | "standby_leader")
+            )
+    }
+}
+
 impl Endpoint {
     fn probe(&self, path: &str) -> Option<HttpResponse> {
         get(self, path, REQUEST_TIMEOUT).ok()
@@ -149,5 +163,21 @@ impl Endpoint {
             lag_blocks: None,
             lag_seconds: metric("lag_seconds").filter(|lag| active && lag.is_finite()),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leader_key_holder_leads_only_after_promotion() {
+        let leads = |status, role: &str| {
+            let body = format!(r#"{{"state": "running", "role": "{role}"}}"#).into_bytes();
+            HttpResponse { status, body }.is_promoted_leader()
+        };
+        assert!(leads(200, "primary") && leads(200, "standby_leader"));
+        assert!(!leads(200, "replica"), "the promotion is still in progress");
+        assert!(!leads(503, "primary"), "the server has lost the leader key");
     }
 }

@@ -4,10 +4,11 @@
 use crate::ClusterError;
 use crate::etcd_access::EtcdAccess;
 use crate::health_check::HealthChecker;
+use crate::polling::wait_until;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 use topology::{Host, Role, Secrets, TlsMode, Topology, host_port};
 
 /// A new member copies all of etcd's data before it responds.
@@ -71,20 +72,9 @@ impl Membership<'_> {
 
 fn wait_for_member(topology: &Topology, secrets_dir: &Path, host: &Host) -> Result<(), ClusterError> {
     let (checker, tls) = HealthChecker::open(topology, secrets_dir)?;
-    let started = Instant::now();
-    while !checker
-        .endpoint(host, topology.ports.etcd_client, &tls)
-        .has_quorum()
-    {
-        if started.elapsed() > HEALTH_TIMEOUT {
-            return Err(ClusterError::Timeout {
-                seconds: HEALTH_TIMEOUT.as_secs(),
-                problems: format!("{}/etcd is not serving", host.name),
-            });
-        }
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    Ok(())
+    let member = checker.endpoint(host, topology.ports.etcd_client, &tls);
+    let problem = format!("{}/etcd is not serving", host.name);
+    wait_until(HEALTH_TIMEOUT, &problem, || member.has_quorum())
 }
 
 /// Fails if the host has any data, which could be the last remaining copy.

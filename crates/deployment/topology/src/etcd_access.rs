@@ -8,6 +8,7 @@
 use crate::render::LEDGER;
 use crate::{Host, Role, Topology, View};
 use aws_lc_rs::digest;
+use data_encoding::HEXLOWER;
 
 /// The superuser. etcd requires a user and a role with this name.
 pub const ROOT: &str = "root";
@@ -29,8 +30,7 @@ impl EtcdPasswords {
     #[must_use]
     pub fn patroni_user(&self) -> String {
         let hash = digest::digest(&digest::SHA256, self.patroni.as_bytes());
-        let hash_prefix = hash.as_ref()[..4].iter();
-        hash_prefix.fold("patroni-".to_owned(), |name, byte| format!("{name}{byte:02x}"))
+        format!("patroni-{}", HEXLOWER.encode(&hash.as_ref()[..4]))
     }
 }
 

@@ -93,7 +93,7 @@ pub use network::{AddressRange, Network};
 pub use packed::HostBundle;
 pub use parquet::check_parquet_url;
 pub use pgbackrest::PgBackRest;
-pub use privacy::{DEFAULT_KEY_STORE, Privacy};
+pub use privacy::Privacy;
 pub use projection_server::{ProjectionServer, SchemaOwner};
 pub use regions::{Link, Region, RegionKind, View};
 pub use reload::{HostSelection, ReloadAction, reload_action, rollout_order, sole_reader};

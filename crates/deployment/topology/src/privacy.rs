@@ -6,9 +6,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// The directory beside a key file in which nodes and commands look for the account keys, unless a store is named.
-pub const DEFAULT_KEY_STORE: &str = "account-keys";
-
 /// The directories in which the Helm chart mounts Secrets for nodes.
 const POD_MOUNTS: [&str; 3] = ["/key-store", "/vault", "/outbound"];
 

@@ -7,6 +7,7 @@
 //! this crate, not with the installer, because every host's configuration contains the path.
 
 use aws_lc_rs::digest;
+use data_encoding::HEXLOWER;
 use std::path::PathBuf;
 
 /// Patroni and its dependencies, with the SHA-256 of each file.
@@ -20,10 +21,7 @@ pub fn directory() -> PathBuf {
 /// The virtual environment for this version's pins.
 pub fn virtualenv_dir() -> PathBuf {
     let hash = digest::digest(&digest::SHA256, PATRONI_REQUIREMENTS.as_bytes());
-    let name: String = hash.as_ref()[..6]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let name = HEXLOWER.encode(&hash.as_ref()[..6]);
     directory().join(format!("patroni-{name}"))
 }
 

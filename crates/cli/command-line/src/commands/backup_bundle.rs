@@ -218,11 +218,11 @@ pub fn unpack(args: &UnpackArgs, store_args: &StoreArgs, json: bool) -> Result<(
     // A cluster is restored with the key file among its secrets, and looks for the account keys beside that one.
     let (secrets, account_keys) = (
         args.out.join("files/secrets"),
-        args.out.join(topology::DEFAULT_KEY_STORE),
+        args.out.join(account_keys::DEFAULT_DIRECTORY),
     );
     if secrets.join(topology::KEYS_FILE).exists() && account_keys.exists() {
-        let target = std::path::Path::new("../..").join(topology::DEFAULT_KEY_STORE);
-        std::os::unix::fs::symlink(target, secrets.join(topology::DEFAULT_KEY_STORE))?;
+        let target = std::path::Path::new("../..").join(account_keys::DEFAULT_DIRECTORY);
+        std::os::unix::fs::symlink(target, secrets.join(account_keys::DEFAULT_DIRECTORY))?;
     }
     record_in_archive(
         OfflineCommand::UnpackBundle,

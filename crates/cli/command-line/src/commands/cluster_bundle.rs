@@ -93,7 +93,7 @@ fn copy_directory(from: &Path, to: &Path) -> Result<()> {
     for entry in entries {
         let entry = entry?;
         // An erasure could not destroy the keys in a bundle. The archive keeps a replaceable copy of them.
-        if entry.file_name() == topology::DEFAULT_KEY_STORE {
+        if entry.file_name() == account_keys::DEFAULT_DIRECTORY {
             continue;
         }
         let to = to.join(entry.file_name());

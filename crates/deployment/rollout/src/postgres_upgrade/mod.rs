@@ -14,6 +14,7 @@ use crate::announcement::Announcement;
 use crate::apply::{ProgressCallback, lock_secrets_dir};
 use crate::etcd_access::EtcdAccess;
 use crate::host_manager::{start_services, stop_services};
+use crate::patroni_config::patroni_key;
 use crate::polling::poll_until;
 use crate::remote_status::{observe_remote, require_healthy, wait_until_healthy};
 use crate::{ClusterError, HostManager};
@@ -428,7 +429,7 @@ impl Run<'_> {
     fn reset_patroni(&self, system_id: &str) -> Result<(), ClusterError> {
         let topology = self.servers.topology;
         let etcd = EtcdAccess::open(topology, self.secrets_dir, self.secrets.etcd.as_ref())?;
-        let key = |name: &str| STANDARD.encode(format!("/service/{}/{name}", topology.name));
+        let key = |name: &str| STANDARD.encode(patroni_key(topology, name));
         let deletions = ["history", "status", "leader", "failover"]
             .map(|name| json!({ "request_delete_range": { "key": key(name) } }));
         let put = json!({ "request_put": { "key": key("initialize"), "value": STANDARD.encode(system_id) } });

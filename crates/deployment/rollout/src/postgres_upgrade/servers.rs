@@ -1,5 +1,6 @@
 //! The live and the staging PostgreSQL servers of a major upgrade, as reached through the functions of `host.sh`.
 
+use crate::host_manager::shell_words;
 use crate::{ClusterError, HostManager};
 use std::fmt::Write as _;
 use topology::{DurabilityMode, Host, Machine, Role, TlsMode, Topology, host_port, server_settings};
@@ -90,10 +91,10 @@ impl<'a> Servers<'a> {
             self.topology.ports.postgres, self.staging_port
         );
         for (name, path) in paths {
-            let _ = writeln!(script, "{name}={}", quote(&path.to_string_lossy()));
+            let _ = writeln!(script, "{name}={}", shell_words([&*path.to_string_lossy()])?);
         }
         script += FUNCTIONS;
-        script.extend(words.iter().map(|word| quote(word) + " "));
+        script += &shell_words(words.iter().copied())?;
         let output = self
             .host_manager
             .run(host, r#"eval "$(cat)""#, &[], script.as_bytes())?;
@@ -268,8 +269,4 @@ impl<'a> Servers<'a> {
             ),
         }
     }
-}
-
-fn quote(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
 }

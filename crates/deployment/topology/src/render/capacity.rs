@@ -9,7 +9,7 @@ use crate::Topology;
 use serde_json::Value;
 
 /// A node's memory use per account and per history row, from `docs/reference/benchmarks.md`.
-const ACCOUNT_BYTES: f64 = 198.0;
+const ACCOUNT_BYTES: f64 = 315.0;
 const ROW_BYTES: f64 = 2.4;
 /// The minimum number of hourly samples: three days for resources that only grow, three weeks for CPU.
 const MIN_HOURS: u32 = 72;

@@ -9,6 +9,7 @@ use crate::{Host, Machine, POSTGRES_CA_FILE, Role, Secrets, Topology, TopologyEr
 use aws_lc_rs::digest;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::fs::{self, Permissions};
@@ -160,5 +161,5 @@ pub(super) fn secret<'a>(name: &str, pods: impl Iterator<Item = (&'a str, PodFil
 
 fn short_digest(bytes: &[u8]) -> String {
     let hash = digest::digest(&digest::SHA256, bytes);
-    storage::hex(&hash.as_ref()[..6])
+    HEXLOWER.encode(&hash.as_ref()[..6])
 }

@@ -6,6 +6,7 @@
 
 use crate::ClusterError;
 use crate::schema::psql;
+use data_encoding::HEXLOWER;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -154,6 +155,11 @@ pub trait HostManager: Sync {
     /// Starts a service unless it is running.
     fn start(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError>;
 
+    /// Makes the next start of each service use its unit file as it is now. Only systemd reads those files.
+    fn reread_units(&self, _host: &Host) -> Result<(), ClusterError> {
+        Ok(())
+    }
+
     /// The services among `kinds` whose binary was replaced on disk after they started.
     fn services_with_replaced_binary(
         &self,
@@ -179,7 +185,7 @@ impl HostManager for Systemd {
                 run_to_completion(&mut command, &host.name.0, input)
             }
             false => run_to_completion(
-                &mut ssh_command(host, &[quote_script(script, args)]),
+                &mut ssh_command(host, &[quote_script(script, args)?]),
                 &host.name.0,
                 input,
             ),
@@ -198,6 +204,10 @@ impl HostManager for Systemd {
     fn start(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {
         self.run(host, r#"systemctl start "$1""#, &[unit_name(kind)], &[])
             .map(drop)
+    }
+
+    fn reread_units(&self, host: &Host) -> Result<(), ClusterError> {
+        self.run(host, "systemctl daemon-reload", &[], &[]).map(drop)
     }
 
     fn restart(&self, host: &Host, kind: ProcessKind) -> Result<(), ClusterError> {
@@ -380,15 +390,19 @@ pub fn run_locally(host: &Host, script: &str, args: &[String], input: &[u8]) -> 
 }
 
 /// Quotes a script for the remote shell of `ssh`.
-fn quote_script(script: &str, args: &[String]) -> String {
-    let quote = |word: &str| format!("'{}'", word.replace('\'', r"'\''"));
-    let args: String = args.iter().map(|arg| format!(" {}", quote(arg))).collect();
-    format!("sh -c {} sh{args}", quote(script))
+fn quote_script(script: &str, args: &[String]) -> Result<String, ClusterError> {
+    let args = args.iter().map(String::as_str);
+    shell_words(["sh", "-c", script, "sh"].into_iter().chain(args))
+}
+
+/// Joins words so that a shell reads them unchanged.
+pub(crate) fn shell_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<String, ClusterError> {
+    shlex::try_join(words).map_err(|error| ClusterError::Refused(error.to_string()))
 }
 
 /// A digest as `sha256sum` prints it on a host.
 pub(crate) fn sha256_hex(bytes: &[u8]) -> String {
-    storage::hex(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes).as_ref())
+    HEXLOWER.encode(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes).as_ref())
 }
 
 fn tls_mode_arg(tls: TlsMode) -> String {
@@ -495,7 +509,7 @@ mod tests {
             let mut args = vec![self.0.path().join("etc").display().to_string()];
             args.extend(extra_args.iter().map(|arg| (*arg).to_owned()));
             let mut shell = Command::new("sh");
-            shell.args(["-c", &quote_script(script, &args)]);
+            shell.args(["-c", &quote_script(script, &args).unwrap()]);
             run_to_completion(&mut shell, "h2", input).map_err(|error| error.to_string())
         }
 

@@ -7,17 +7,18 @@
 //! # File map
 //!
 //! - Installing: `setup.rs`. Previewing a change: `preview.rs`. Applying it: `apply.rs`.
-//! - The order of restarts: `plan.rs`. Upgrade and rollback: `upgrade.rs`.
+//! - The order of restarts: `plan.rs`. Upgrade and rollback: `upgrade.rs`, `command_lines.rs`.
 //! - Health checks: `health_check.rs`. When a change counts as degraded: `request_stats.rs`.
 //! - Cluster status: `remote_status.rs`. Switchover: `handover.rs`. Rejoining a host: `rejoin.rs`.
 //! - Restoring an etcd snapshot: `etcd_restore.rs`.
 //! - Major upgrades of the database: `postgres_upgrade/`. Third-party versions: `versions.rs`.
-//! - Replacing pods: `pods/replacement.rs`. The Helm chart's jobs: `helm/setup.rs`.
+//! - The Helm chart's jobs: `helm/setup.rs`. Replacing pods: `helm/setup/replacement.rs`.
 //! - Refused Helm releases: `helm/record.rs`. Rotating their secrets: `helm/setup/rotation.rs`.
-//! - The checks of `shanraq doctor`: `doctor/`.
+//! - The checks of `shanraq node doctor`: `doctor/`.
 
 mod announcement;
 mod apply;
+mod command_lines;
 pub mod credentials;
 pub mod data_keys;
 pub mod doctor;
@@ -36,7 +37,7 @@ mod mail;
 mod node_problems;
 mod patroni_config;
 mod plan;
-mod pods;
+mod polling;
 mod postgres_upgrade;
 pub mod preview;
 pub mod probes;
@@ -63,7 +64,6 @@ pub use firewall::{FirewallState, check_firewalls, install_firewall};
 pub use handover::{Handover, hand_over};
 pub use host_manager::{HostManager, Systemd, is_this_machine, ssh_command};
 pub use node_problems::node_problems;
-pub use pods::PodRollout;
 pub use postgres_upgrade::{PostgresUpgrade, PostgresUpgradeGoal};
 pub use regions::{
     RegionObservation, observe_region, require_reachable, set_data_aside, start_data_services,
@@ -72,4 +72,4 @@ pub use rejoin::rejoin;
 pub use remote_status::{RemoteHostStatus, RemoteProcessStatus, RemoteStatus, observe_remote};
 pub use renew::restart_replaced_services;
 pub use setup::{install, install_all, install_host, missing_software};
-pub use upgrade::Upgrade;
+pub use upgrade::{Upgrade, binary_version};

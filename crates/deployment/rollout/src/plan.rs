@@ -8,9 +8,16 @@ use topology::ProcessKind::{self, *};
 use topology::ReloadAction::{self, Reload, Restart};
 use topology::{Host, HostName, HostSelection, TlsMode, Topology, reload_action, rollout_order};
 
-/// The services that run the Shanraq binary, in restart order.
-const SHANRAQ_SERVICES: [ProcessKind; 6] =
-    [Node, Projection, Maintenance, PgbouncerExporter, LogReader, Probe];
+/// The services that run the Shanraq binary, in restart order. The shipper runs it to deliver lines.
+const SHANRAQ_SERVICES: [ProcessKind; 7] = [
+    Node,
+    Projection,
+    Maintenance,
+    PgbouncerExporter,
+    LogReader,
+    Probe,
+    Shipper,
+];
 /// Third-party services in restart order.
 const THIRD_PARTY_SERVICES: [ProcessKind; 14] = [
     Etcd,
@@ -36,7 +43,7 @@ pub type Changes<'a> = [(&'a Host, Vec<PathBuf>)];
 pub trait Observed {
     fn is_writer(&self, host: &Host) -> bool;
     /// Whether a service must restart even if its changed files do not call for that.
-    fn needs_restart(&self, host: &Host, kind: ProcessKind, files: &[PathBuf]) -> bool;
+    fn needs_restart(&self, host: &Host, kind: ProcessKind) -> bool;
 }
 
 /// How one service picks up the changed `files` of its host.
@@ -85,7 +92,7 @@ pub fn configuration<'a>(
         };
         let hosts = hosts_of(kind).skip(skipped).take(taken);
         hosts.filter_map(move |(host, files)| {
-            let action = match observed.needs_restart(host, kind, files) {
+            let action = match observed.needs_restart(host, kind) {
                 true => Restart,
                 false => files.iter().filter_map(|file| reload_action(kind, file)).max()?,
             };

@@ -46,12 +46,13 @@ struct ChangedFiles {
 /// What `cluster apply` would change and restart, as lines for a terminal. Empty if the hosts match the topology.
 ///
 /// # Errors
-/// The secrets are missing, a host is unreachable, or a host would lose a data key.
+/// The topology has pods, the secrets are missing, a host is unreachable, or a host would lose a data key.
 pub fn apply(
     topology: &Topology,
     secrets_dir: &Path,
     host_manager: &dyn HostManager,
 ) -> Result<Vec<String>, ClusterError> {
+    topology.require_no_pods()?;
     let mut topology = topology.clone();
     let (secrets, copy) = copy_secrets(&mut topology, secrets_dir)?;
     let (mut lines, mut changes) = (Vec::new(), Vec::new());
@@ -181,7 +182,10 @@ pub fn upgrade(
     binary_version(new_binary)?;
     let bytes = std::fs::read(new_binary).map_err(|error| ClusterError::io("read", new_binary, error))?;
     let (new_digest, status) = (sha256_hex(&bytes), require_healthy(topology, secrets_dir)?);
-    let mut lines = vec!["the schemas would be migrated, if the new binary has newer ones".to_owned()];
+    let mut lines = vec![
+        "the services would get this release's command lines".to_owned(),
+        "the schemas would be migrated, if the new binary has newer ones".to_owned(),
+    ];
     for host in plan::machines(topology, status.writer.as_ref()) {
         let name = &host.name;
         lines.push(match binary_digest(topology, host, host_manager)? == new_digest {

@@ -11,8 +11,10 @@ mod logins;
 mod objects;
 mod operations;
 mod pod_edits;
+mod pod_secrets;
 mod quantity;
 mod record;
+mod sets;
 mod setup;
 mod shard_record;
 mod sites;
@@ -132,6 +134,7 @@ impl Release {
             return Ok(());
         }
         let command = [
+            "node",
             "keys",
             "rewrap",
             "--offline",

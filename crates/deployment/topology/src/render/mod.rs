@@ -59,7 +59,7 @@ use crate::{Host, Machine, ProcessKind, Role, Secrets, Topology};
 pub(crate) use alertmanager::{FILE as ALERTMANAGER_FILE, GOSSIP as GOSSIP_FILE};
 pub(crate) use dns::DIRECTORY as DNS_DIRECTORY;
 pub(crate) use etcd_snapshots::FILE as ETCD_SNAPSHOTS_FILE;
-pub use kubernetes::{KubernetesObjects, PodFiles, chart, manifests, objects, quorum_loss};
+pub use kubernetes::{PodFiles, chart};
 pub(crate) use link_cap::FILE as LINK_CAP_FILE;
 pub(crate) use log_reader::FILE as LOG_READER_FILE;
 pub use nftables::firewall_rules;
@@ -245,6 +245,19 @@ pub fn render(topology: &Topology, host: &Host, measured: Machine, secrets: &Sec
     crate::isolation::assign_owner(topology, &mut files);
     files.sort_by(|a, b| a.path.cmp(&b.path));
     files
+}
+
+/// The file of a host that has the command line with which a service runs the Shanraq binary. It contains no secret.
+#[must_use]
+pub fn command_line_file(topology: &Topology, host: &Host, kind: ProcessKind) -> Option<RenderedFile> {
+    let topology = &*topology.whole().site_of(host);
+    match kind {
+        ProcessKind::Shipper => {
+            let text = shipper::config(topology, host, topology.logs.as_ref()?);
+            Some(root_file(shipper::FILE, text))
+        }
+        _ => systemd::unit(topology, host, kind),
+    }
 }
 
 const HEADER: &str = "Written by `shanraq cluster render` from cluster.toml: change that file, not this one.";

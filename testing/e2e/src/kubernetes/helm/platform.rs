@@ -96,7 +96,7 @@ fn refuse_missing_image(release: &Release, values: &str) -> Result<()> {
     Ok(())
 }
 
-/// Lets the API server accept KEDA's objects. The test scales the readers itself; the scenario `ramp` runs KEDA.
+/// Lets the API server accept KEDA's objects. The test scales the readers itself; the scenarios `autoscaling` and `ramp` run KEDA.
 fn define_autoscaler_objects(release: &Release) -> Result<()> {
     let definition = |kind: &str| {
         let plural = format!("{}s", kind.to_lowercase());
@@ -198,7 +198,13 @@ fn check_shipped_logs(release: &Release, folder: &Path) -> Result<()> {
     machine.spawn("opensearch", store)?;
     machine.wait_until("the log store is prepared", || {
         let mut prepare = machine.command_inside(&release.binaries.shanraq);
-        capture(prepare.args(["logs", "prepare", &format!("--to=http://127.0.0.1:{PORT}")])).map(drop)
+        capture(prepare.args([
+            "monitor",
+            "logs",
+            "prepare",
+            &format!("--to=http://127.0.0.1:{PORT}"),
+        ]))
+        .map(drop)
     })?;
     let mut proxy = machine.command_inside("haproxy");
     proxy.args(["-db", "-f"]).arg(folder.join("haproxy.cfg"));

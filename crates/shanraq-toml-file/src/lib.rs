@@ -1,85 +1,67 @@
-//! Reads TOML configuration files in the encodings that editors produce, and resolves the paths in them.
+//! Reads configuration files as editors save them, and resolves the paths in them.
 //!
 //! This crate decodes a file's bytes into text for a TOML parser, and expands `~` and `$HOME` in paths. It
 //! knows no specific setting and never alters a file's meaning: a file is either read as intended or rejected
 //! with a line number and a reason.
 
-mod characters;
 pub mod path;
-
-pub use characters::InvalidCharacter;
 
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
 
-/// A replacement for [`std::fs::read_to_string`] for TOML files. It accepts UTF-8, and UTF-16 as saved by
-/// Windows programs, with or without a byte order mark. Comments may be in any legacy encoding.
+/// Like [`read_text`], for TOML. It reports a syntax error at a character outside ASCII, such as a no-break space, with the
+/// code point, because the parser's own message would point at what looks right. Other errors are left to the caller's parser.
 ///
 /// # Errors
-/// Fails if the file cannot be read, or with [`ErrorKind::InvalidData`] if it contains a hard-to-see
-/// character that TOML forbids. The message gives the line, the column and what to type instead.
+/// As [`read_text`], and with [`ErrorKind::InvalidData`] at such a character.
 pub fn read_to_string(path: &Path) -> Result<String> {
-    read_source(path, "#")
-}
-
-/// [`read_to_string`] for another language that is ASCII outside its strings and comments. `comment_marker` is its
-/// line comment marker.
-///
-/// # Errors
-/// As [`read_to_string`].
-pub fn read_source(path: &Path, comment_marker: &str) -> Result<String> {
-    let (text, is_lossless) = decode(&std::fs::read(path)?).map_err(invalid_data)?;
-    match characters::find_invalid_character(&text, is_lossless, comment_marker) {
+    let text = read_text(path)?;
+    match describe_stray_character(&text) {
         None => Ok(text),
-        Some(error) => Err(invalid_data(error)),
+        Some(message) => Err(Error::new(ErrorKind::InvalidData, message)),
     }
 }
 
-/// Decodes a file as [`read_to_string`] does, but allows any character.
+/// A replacement for [`std::fs::read_to_string`] that also accepts a byte order mark, and UTF-16 that has one.
 ///
 /// # Errors
-/// Fails if the file cannot be read, or is in an unsupported encoding.
+/// Fails if the file cannot be read, or with [`ErrorKind::InvalidData`] at the first line in another encoding.
 pub fn read_text(path: &Path) -> Result<String> {
-    Ok(decode(&std::fs::read(path)?).map_err(invalid_data)?.0)
+    let bytes = std::fs::read(path)?;
+    let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    // Zeros are the rest of UTF-32, or of UTF-16 without its mark.
+    let invalid = text.find(|c: char| c == '\0' || (is_malformed && c == char::REPLACEMENT_CHARACTER));
+    let Some(offset) = invalid else {
+        return Ok(text.into_owned());
+    };
+    let (line, name) = (line_at(&text, offset), encoding.name());
+    let message = format!("line {line}: the text is not valid {name}; save the file as UTF-8");
+    Err(Error::new(ErrorKind::InvalidData, message))
 }
 
-fn invalid_data(reason: impl ToString) -> Error {
-    Error::new(ErrorKind::InvalidData, reason.to_string())
-}
-
-/// Returns the text, and whether every byte was decoded. Invalid bytes become U+FFFD.
-fn decode(bytes: &[u8]) -> std::result::Result<(String, bool), &'static str> {
-    match bytes {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            Err("the file is in UTF-32, which is not supported; save it as UTF-8")
-        }
-        [0xef, 0xbb, 0xbf, rest @ ..] => Ok(decode_utf8(rest)),
-        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
-        // Without a byte order mark, rely on a TOML file starting with an ASCII character.
-        [1..=255, 0, ..] => decode_utf16(bytes, u16::from_le_bytes),
-        [0, 1..=255, ..] => decode_utf16(bytes, u16::from_be_bytes),
-        _ => Ok(decode_utf8(bytes)),
+/// The message does not quote the line, which may hold a secret.
+fn describe_stray_character(text: &str) -> Option<String> {
+    if text.is_ascii() {
+        return None;
     }
+    let error = toml::from_str::<toml::Table>(text).err()?;
+    let span = error.span()?;
+    // The parser may stop just before or just behind the character.
+    let is_cause = |&(offset, c): &(usize, char)| {
+        !c.is_ascii() && offset + c.len_utf8() >= span.start && offset <= span.end
+    };
+    let (offset, character) = text.char_indices().find(is_cause)?;
+    let column = text[..offset].chars().rev().take_while(|c| *c != '\n').count() + 1;
+    Some(format!(
+        "line {}, column {column}: {}; replace the character U+{:04X} with its ASCII form, or delete it",
+        line_at(text, offset),
+        error.message(),
+        u32::from(character)
+    ))
 }
 
-fn decode_utf8(bytes: &[u8]) -> (String, bool) {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => (text.to_owned(), true),
-        Err(_) => (String::from_utf8_lossy(bytes).into_owned(), false),
-    }
-}
-
-fn decode_utf16(
-    bytes: &[u8],
-    to_code_unit: fn([u8; 2]) -> u16,
-) -> std::result::Result<(String, bool), &'static str> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let units: Vec<u16> = pairs.iter().copied().map(to_code_unit).collect();
-    match String::from_utf16(&units) {
-        Ok(text) if rest.is_empty() => Ok((text, true)),
-        _ => Err("the file starts as UTF-16 but is not valid UTF-16; save it as UTF-8"),
-    }
+fn line_at(text: &str, offset: usize) -> usize {
+    text[..offset].matches('\n').count() + 1
 }
 
 #[cfg(test)]
@@ -92,26 +74,17 @@ mod tests {
         read_to_string(file.path())
     }
 
-    fn encode_utf16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
-        text.encode_utf16().flat_map(to_bytes).collect()
-    }
-
     #[test]
-    fn every_supported_encoding_decodes_to_the_same_text() {
-        let text = "# für Zürich\r\n[log]\r\nlevel = \"warn\"\r\n";
-        let (little, big) = (
-            encode_utf16(text, u16::to_le_bytes),
-            encode_utf16(text, u16::to_be_bytes),
-        );
-        let encodings = [
-            text.as_bytes().to_vec(),
-            [b"\xef\xbb\xbf".as_slice(), text.as_bytes()].concat(),
-            [b"\xff\xfe".as_slice(), &little].concat(),
-            [b"\xfe\xff".as_slice(), &big].concat(),
-            little,
-            big,
+    fn a_byte_order_mark_decides_the_encoding() {
+        let text = "# für Zürich\r\n[log]\r\n\"größe\" = \"“so”\u{a0}sagt er\"\r\n";
+        let marked = format!("\u{feff}{text}");
+        let files: [Vec<u8>; 4] = [
+            marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            marked.into(),
+            text.into(),
         ];
-        for bytes in encodings {
+        for bytes in files {
             assert_eq!(
                 read(&bytes).expect("the encoding is supported"),
                 text,
@@ -122,27 +95,37 @@ mod tests {
     }
 
     #[test]
-    fn a_legacy_encoding_is_accepted_in_comments_and_rejected_in_values() {
-        let comment =
-            read(b"# f\xfcr uns\nname = \"x\" # \xcf\xf0\xe8\n").expect("comments may use any encoding");
-        assert!(comment.contains("\nname = \"x\" #"), "{comment}");
-        let error = read(b"# f\xfcr uns\nname = \"Z\xfcrich\"\n").expect_err("the encoding is unknown");
-        let message = error.to_string();
-        assert!(
-            message.contains("line 2, column 10") && message.contains("save the file as UTF-8"),
-            "{message}"
-        );
+    fn another_encoding_is_rejected_with_its_line_and_a_remedy() {
+        let files: [(&[u8], usize); 4] = [
+            (b"a = 1\nname = \"Z\xfcrich\"\n", 2),
+            (b"\xff\xfe\0\0a\0\0\0", 1),
+            (b"\xff\xfe\n\0b", 2),
+            (b"a\0=\0", 1),
+        ];
+        for (bytes, line) in files {
+            let message = read(bytes).expect_err("the bytes are not valid text").to_string();
+            assert!(
+                message.starts_with(&format!("line {line}: ")) && message.ends_with("save the file as UTF-8"),
+                "{message}"
+            );
+        }
     }
 
     #[test]
-    fn undecodable_files_are_rejected_with_a_remedy() {
-        for bytes in [
-            b"\xff\xfe\0\0a\0\0\0".as_slice(),
-            b"\xff\xfea\0b",
-            b"a\0\x00\xd8a\0",
+    fn a_look_alike_character_is_named_by_its_code_point() {
+        for (text, position, code) in [
+            ("[log]\nlevel =\u{a0}\"warn\"", "line 2, column 8", "U+00A0"),
+            ("level\u{3000}= 1", "line 1, column 6", "U+3000"),
+            ("a = “warn”", "line 1, column 5", "U+201C"),
+            ("a = \"warn”\nb = 1", "line 1, column 10", "U+201D"),
+            ("dir\u{435}ctory = 1", "line 1, column 4", "U+0435"),
         ] {
-            let message = read(bytes).expect_err("the bytes are not valid text").to_string();
-            assert!(message.contains("save it as UTF-8"), "{message}");
+            let message = read(text.as_bytes()).expect_err(text).to_string();
+            assert!(
+                message.starts_with(position) && message.contains(code),
+                "{message}"
+            );
         }
+        assert!(read("name = \"Zürich\"\nlevel = warn".as_bytes()).is_ok());
     }
 }

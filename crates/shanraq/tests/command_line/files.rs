@@ -19,7 +19,7 @@ fn check_config(directory: &Path, bytes: &[u8]) -> CommandOutput {
 
 #[test]
 #[ignore = "slow: runs the binary"]
-fn a_configuration_is_read_in_any_windows_encoding() {
+fn a_configuration_is_read_with_any_byte_order_mark() {
     let dir = tempfile::tempdir().expect("the directory is created");
     let utf16 =
         |to_bytes: fn(u16) -> [u8; 2]| -> Vec<u8> { CONFIG_TEXT.encode_utf16().flat_map(to_bytes).collect() };
@@ -28,12 +28,12 @@ fn a_configuration_is_read_in_any_windows_encoding() {
         [b"\xff\xfe".to_vec(), utf16(u16::to_le_bytes)].concat(),
         [b"\xfe\xff".to_vec(), utf16(u16::to_be_bytes)].concat(),
         [b"\xef\xbb\xbf".to_vec(), CONFIG_TEXT.into()].concat(),
-        latin1,
     ] {
         let output = check_config(dir.path(), &bytes);
         assert_eq!(output.code, 0, "{output:?}");
         assert!(output.stdout.contains("counter"), "{output:?}");
     }
+    check_config(dir.path(), &latin1).assert_fails(1, &["line 1", "save the file as UTF-8"]);
 }
 
 #[test]
@@ -41,11 +41,8 @@ fn a_configuration_is_read_in_any_windows_encoding() {
 fn invisible_and_lookalike_characters_are_reported_with_their_position() {
     let dir = tempfile::tempdir().expect("the directory is created");
     for (text, parts) in [
-        (
-            "[log]\njson\u{a0}= true\n",
-            ["line 2, column 5", "no-break space"],
-        ),
-        ("[log]\nlevel = “info”\n", ["line 2, column 9", "type \" instead"]),
+        ("[log]\njson\u{a0}= true\n", ["line 2, column 5", "U+00A0"]),
+        ("[log]\nlevel = “info”\n", ["line 2, column 9", "U+201C"]),
         ("[log]\nlevel = \"inf\n", ["line 2", "node.toml is invalid"]),
         (
             "[log]\nlevels = \"info\"\n",

@@ -185,7 +185,7 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
         }
         Action::PreviewTransaction { file } => {
             let cannot_read = || format!("cannot read {}", file.display());
-            let text = toml_file::read_source(file, "//").with_context(cannot_read)?;
+            let text = toml_file::read_text(file).with_context(cannot_read)?;
             let body = serde_json::from_str(&text).with_context(cannot_read)?;
             print_preview(BooksClient::new(&args.remote)?.preview_transaction(&body)?, json)
         }

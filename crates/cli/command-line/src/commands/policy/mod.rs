@@ -105,7 +105,7 @@ pub fn run(args: &PolicyArgs) -> Result<bool> {
 }
 
 fn read_policy_file(file: &Path) -> Result<String> {
-    toml_file::read_source(file, "//").with_context(|| format!("cannot read {}", file.display()))
+    toml_file::read_text(file).with_context(|| format!("cannot read {}", file.display()))
 }
 
 fn validate_policies(text: &str, file: &Path) -> Result<Policies> {

@@ -1,6 +1,5 @@
-//! Streaming readers of text and XML, which payment files and bank statements share. Their errors name the line.
+//! A streaming reader of XML, which payment files and bank statements share. Its errors name the line.
 //!
 //! It must not know any particular message, or open a file.
 
-pub mod text;
 pub mod xml;

@@ -4,11 +4,14 @@
 //! DTDs and custom entities are rejected, which rules out entity expansion. This module must not depend on
 //! any particular message.
 
-use crate::text::{self, TextReader};
+mod source;
+
 use payment_model::{LocatedError, PaymentsError};
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::name::ResolveResult;
 use quick_xml::reader::NsReader;
+use source::Source;
+use text_input::{TextError, TextReader};
 
 /// The maximum nesting depth.
 const DEPTH_MAX: usize = 40;
@@ -23,7 +26,7 @@ const PATH_BYTES_MAX: usize = 1024;
 
 /// Reads elements in order; every error names the line and the path.
 pub struct Cursor<'a> {
-    reader: NsReader<TextReader<'a>>,
+    reader: NsReader<Source<'a>>,
     buffer: Vec<u8>,
     path: String,
     /// For each open element, the length of `path` before that element's name was appended.
@@ -66,7 +69,11 @@ enum Node {
 impl<'a> Cursor<'a> {
     /// Starts before the root element.
     pub fn new(text: TextReader<'a>) -> Self {
-        let mut reader = NsReader::from_reader(text);
+        let mut reader = NsReader::from_reader(Source {
+            text,
+            line: 1,
+            bytes_left: TOKEN_BYTES_MAX,
+        });
         reader.config_mut().expand_empty_elements = true;
         reader.config_mut().check_comments = true;
         Self {
@@ -87,7 +94,7 @@ impl<'a> Cursor<'a> {
 
     /// The current line, from 1.
     pub fn line(&self) -> u64 {
-        self.reader.get_ref().line()
+        self.reader.get_ref().line
     }
 
     /// How many elements are open.
@@ -311,7 +318,7 @@ impl<'a> Cursor<'a> {
 
     /// Bytes of the file read so far.
     pub fn bytes_read(&self) -> u64 {
-        self.reader.get_ref().bytes_read()
+        self.reader.get_ref().text.bytes_read()
     }
 
     fn next_node(&mut self) -> Result<Node, PaymentsError> {
@@ -325,15 +332,15 @@ impl<'a> Cursor<'a> {
         loop {
             budget::checkpoint()?;
             buffer.clear();
-            self.reader.get_mut().set_read_limit(TOKEN_BYTES_MAX);
+            self.reader.get_mut().bytes_left = TOKEN_BYTES_MAX;
             let event = match self.reader.read_event_into(buffer) {
                 Ok(event) => event,
-                Err(quick_xml::Error::Io(error)) if !text::is_read_limit_exceeded(&error) => {
-                    return Err(text::to_payments_error(&error));
+                Err(quick_xml::Error::Io(_)) if self.reader.get_ref().bytes_left == 0 => {
+                    let text =
+                        format!("a tag, comment or text exceeds the size limit of {TOKEN_BYTES_MAX} bytes");
+                    return Err(self.malformed_error(text));
                 }
-                Err(quick_xml::Error::Io(error)) => {
-                    return Err(self.malformed_error(format!("{error} of {TOKEN_BYTES_MAX} bytes")));
-                }
+                Err(quick_xml::Error::Io(error)) => return Err(TextError::from_io(&error).into()),
                 // What follows a semicolon is advice for programmers.
                 Err(quick_xml::Error::Namespace(error)) => {
                     let message = error.to_string();

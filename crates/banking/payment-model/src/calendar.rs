@@ -3,10 +3,10 @@
 use crate::Mapping;
 use jiff::Timestamp;
 use jiff::civil::{Date, Time, date};
-use jiff::fmt::temporal::Pieces;
 use jiff::tz::{Offset, TimeZone};
 use ledger::TimestampNs;
 use serde::{Deserialize, Serialize};
+use text_input::cells::Moment;
 
 /// German payment software uses this date to mean "execute immediately".
 pub const IMMEDIATE_DATE: Date = date(1999, 1, 1);
@@ -47,6 +47,12 @@ impl From<Date> for StatedTime {
     }
 }
 
+impl From<Moment> for StatedTime {
+    fn from(Moment { date, time, offset }: Moment) -> Self {
+        Self { date, time, offset }
+    }
+}
+
 impl StatedTime {
     /// Parses `xs:date` or `xs:dateTime`.
     pub fn parse(text: &str) -> Option<Self> {
@@ -54,35 +60,9 @@ impl StatedTime {
         let date: Date = date.parse().ok()?;
         match rest.chars().next() {
             None | Some('Z' | '+' | '-') => Some(date.into()),
-            Some('T') => Self::with_time(date, &rest[1..]),
+            Some('T') => Moment::with_time(date, &rest[1..]).map(Self::from),
             Some(_) => None,
         }
-    }
-
-    /// Parses a time of day in ISO 8601 or a common spreadsheet format.
-    pub fn with_time(date: Date, text: &str) -> Option<Self> {
-        // XML Schema allows this for the end of a day.
-        if let Some(rest) = text.strip_prefix("24:00:00") {
-            return Self::with_time(date.tomorrow().ok()?, &format!("00:00:00{rest}"));
-        }
-        let formats = ["%H:%M:%S", "%H:%M", "%I:%M:%S %p", "%I:%M %p"];
-        if let Some(time) = formats
-            .iter()
-            .find_map(|format| Time::strptime(format, text).ok())
-        {
-            return Some(Self {
-                date,
-                time: Some(time),
-                offset: None,
-            });
-        }
-        let date_time = format!("{date}T{}", text.replace(" UTC", "Z").replace(' ', ""));
-        let pieces = Pieces::parse(&date_time).ok()?;
-        Some(Self {
-            date,
-            time: pieces.time(),
-            offset: pieces.to_numeric_offset(),
-        })
     }
 }
 

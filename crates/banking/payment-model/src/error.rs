@@ -3,6 +3,7 @@
 //! A rejected payment is not an error; see [`crate::Reason`].
 
 use std::fmt;
+use text_input::TextError;
 
 /// An error message with its location in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,7 +74,7 @@ impl PortError {
 /// nothing is booked twice.
 #[derive(Debug, thiserror::Error)]
 pub enum PaymentsError {
-    /// The file is not valid text in its declared encoding.
+    /// The file is not valid text in its encoding.
     #[error("PAY-0001: {0}")]
     Encoding(LocatedError),
     /// The XML is malformed, truncated or exceeds a limit.
@@ -197,6 +198,20 @@ impl From<std::io::Error> for PaymentsError {
 impl From<budget::Refusal> for PaymentsError {
     fn from(refusal: budget::Refusal) -> Self {
         Self::Read(refusal.into())
+    }
+}
+
+impl From<TextError> for PaymentsError {
+    fn from(error: TextError) -> Self {
+        match error {
+            TextError::Stopped(refusal) => refusal.into(),
+            TextError::Unreadable(text) => Self::Read(std::io::Error::other(text)),
+            TextError::Row { line, reason } => Self::Csv(LocatedError::new(line, "", reason.to_string())),
+            TextError::Encoding { line, reason } => {
+                Self::Encoding(LocatedError::new(line, "", reason.to_string()))
+            }
+            error => Self::Encoding(LocatedError::new(0, "", error.to_string())),
+        }
     }
 }
 

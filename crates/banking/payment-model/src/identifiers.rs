@@ -7,7 +7,6 @@ mod iban;
 mod normalize;
 
 pub use iban::{make_iban, parse_iban};
-pub use normalize::normalize_char;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -204,13 +203,6 @@ pub fn primary_bic(bic: &str) -> String {
 #[must_use]
 pub fn same_bank(a: &str, b: &str) -> bool {
     primary_bic(a) == primary_bic(b)
-}
-
-/// Strips the quoting that spreadsheets use to force a text value: `'12` and `="12"`.
-pub fn strip_text_quoting(text: &str) -> &str {
-    let text = text.trim();
-    let formula = text.strip_prefix("=\"").and_then(|text| text.strip_suffix('"'));
-    formula.or(text.strip_prefix('\'')).unwrap_or(text)
 }
 
 #[cfg(test)]

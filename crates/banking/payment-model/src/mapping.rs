@@ -11,7 +11,7 @@ mod rule_index;
 use crate::ids::{self};
 use crate::{AccountKind, AccountRef, Agent, NewAccount, PaymentsError};
 pub use csv::CSV_COLUMNS;
-pub use csv::{CsvOptions, DateOrder, ThousandsSeparator};
+pub use csv::{CsvOptions, ThousandsSeparator};
 use file::{Bank, ClearingRule, MappingFile, OwnAccountRule};
 use jiff::tz::TimeZone;
 use ledger::{Account, AccountFlags, AccountId, Code, LedgerDescription, LedgerId};
@@ -20,6 +20,7 @@ use rule_index::RuleIndex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
+use text_input::NamedEncoding;
 
 /// A currency that payments may use.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,6 +66,8 @@ pub struct Mapping {
     currencies: Arc<BTreeMap<String, Currency>>,
     overdraft_accounts: Arc<BTreeSet<AccountRef>>,
     time_zone: Option<String>,
+    /// The encoding that the user has named for one import. It overrides `csv.encoding`.
+    pub encoding: Option<NamedEncoding>,
     /// Empty, except during an import.
     pub directory: crate::directory::Directory,
     /// Enabled only during an import, so that no number outlives it.
@@ -143,6 +146,7 @@ impl Mapping {
             index: Arc::new(index),
             currencies: Arc::new(currencies),
             overdraft_accounts: Arc::new(overdraft_accounts),
+            encoding: None,
             directory: Default::default(),
             ids: Default::default(),
         })

@@ -33,13 +33,13 @@ pub enum AmountError {
     },
     /// The separator could be either a thousands or a decimal separator.
     #[error(
-        "is ambiguous: {separator:?} before three digits could separate thousands or decimals; configure it in \
-         the mapping (csv.thousands_separator, csv.decimal_comma)"
+        "is ambiguous: {separator:?} before three digits could separate thousands or decimals; write it without \
+         thousands separators, or configure them in the mapping (csv.thousands_separator, csv.decimal_comma)"
     )]
     Ambiguous { separator: char },
-    /// The separator neither groups thousands nor is the mapping's decimal separator.
+    /// The separator neither groups thousands nor is the file's decimal separator.
     #[error(
-        "contains {separator:?}, which neither groups thousands nor is the mapping's decimal separator \
+        "contains {separator:?}, which neither groups thousands nor is the file's decimal separator \
          (csv.decimal_comma, csv.thousands_separator)"
     )]
     InvalidSeparator { separator: char },

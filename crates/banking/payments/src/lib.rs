@@ -13,7 +13,7 @@
 //!
 //! - Detecting a file's type: `readers/reading.rs`. Its size limit: `readers/verified_file.rs`.
 //! - `pain.001`: `readers/pain001.rs`, `readers/pain001/`.
-//! - CSV rows: `readers/csv_reader.rs`. Their amounts and dates: `readers/csv_reader/cells.rs`.
+//! - CSV rows: `readers/csv_reader.rs`. Their columns: `readers/csv_reader/table.rs`. Their amounts: `readers/csv_reader/cells.rs`.
 //! - Journals and charts of accounts in CSV: `readers/accounting_files.rs`.
 //! - A payment's transfer: `planning/plan.rs`. Its stored text: `planning/metadata.rs`.
 //! - Duplicate detection: `planning/identity.rs`, `planning/duplicates.rs`.

@@ -52,7 +52,8 @@ fn an_uncertain_cell_refuses_the_file_with_its_line_and_column() {
     let many = String::from_iter((0..1_001).map(|it| format!("J{it},2026-11-30,1,1\n")));
     for (result, line, column) in [
         (journal("J,2026-11-30,1,\"1,250\""), 2, "debit"),
-        (journal("J,2026-11-30,1,12.50\n,,2,,\"12,50\""), 2, "debit"),
+        (journal("J,2026-11-30,1,12.50\n,,2,,\"12,50\""), 3, "credit"),
+        (journal("J,11/30/2026,1,5\n,30/11/2026,2,,5"), 3, "date"),
         (journal("J,2026-11-30,1,,(5)"), 2, "credit"),
         (journal("J,2026-11-30,1,5,5"), 2, "debit"),
         (journal("J,01/02/2026,1,5"), 2, "date"),

@@ -132,17 +132,32 @@ fn mapping_selects_the_decimal_comma_and_encoding() {
     assert_eq!(payments[0].creditor.name.as_deref(), Some("Müller"));
     assert_eq!(payments[0].amount, payments::Decimal::parse("10.50").ok());
     assert_eq!(payments[1].amount, payments::Decimal::parse("1000.50").ok());
-    let with_default_mapping =
-        read_csv(csv.as_bytes(), &mapping(), &mut no_progress()).expect("the file parses");
-    assert_eq!(
-        with_default_mapping.batches[0].payments[0].issues.len(),
-        1,
-        "a comma is not a decimal separator unless the mapping configures it"
-    );
     let error = read_csv(&bytes, &mapping(), &mut no_progress())
         .expect_err("the file is not UTF-8")
         .to_string();
     assert!(error.starts_with("PAY-0001: line 2"), "{error}");
+
+    let with_encoding = |mut mapping: Mapping, label: &str, bytes: &[u8]| {
+        mapping.encoding = label.parse().ok();
+        read_csv(bytes, &mapping, &mut no_progress()).expect("the file parses")
+    };
+    assert_eq!(with_encoding(mapping(), "windows-1252", &bytes), file);
+    let as_utf8 = with_encoding(german_mapping.clone(), "utf-8", csv.as_bytes());
+    assert_eq!((&as_utf8.batches, &as_utf8.issues), (&file.batches, &file.issues));
+
+    let garbled = read_csv(csv.as_bytes(), &german_mapping, &mut no_progress()).expect("the file parses");
+    assert_eq!(garbled.issues[0].line, 2);
+    let report = support::import_payments(&german_mapping, &garbled, &mut funded_ledger())
+        .expect("the import succeeds");
+    assert_eq!(statuses(&report), ["FF01", "FF01"]);
+    let joined = [csv.as_bytes(), &bytes].concat();
+    let error = read_csv(&joined, &german_mapping, &mut no_progress())
+        .expect_err("the file has two encodings")
+        .to_string();
+    assert!(
+        error.starts_with("PAY-0001: line 2: the text is in UTF-8"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -329,6 +344,62 @@ fn spreadsheet_decorations_are_ignored() {
     ] {
         let expected = [valid_payment("S-1", "100.00")];
         assert_eq!(parse_payments(&csv, ""), expected, "{description}");
+    }
+}
+
+/// A file with one payment for each text, which has the amount and optionally the date.
+fn csv_with_amounts(amounts: &[&str]) -> String {
+    let mut csv =
+        "Salaries\npayment_id;debtor_account;creditor_account;currency;amount;execution_date\n".to_owned();
+    for (id, amount) in amounts.iter().enumerate() {
+        csv += &format!("{id};{};{};KWD;{amount}\n", own_iban(1), own_iban(3));
+    }
+    csv
+}
+
+#[test]
+fn a_file_shows_its_decimal_mark_unless_the_mapping_sets_it() {
+    // An empty result is a refused amount.
+    for (amounts, options, expected) in [
+        (["250", "980,5", "1.250,50"], "", ["250", "980.5", "1250.50"]),
+        (["1,250", "1.250", "980,5"], "", ["1.250", "", "980.5"]),
+        (["1,250", "1.250", "980.5"], "", ["", "1.250", "980.5"]),
+        (["1,250", "1.250", "250"], "", ["", "1.250", "250"]),
+        (
+            ["1,250", "980,5", "980.5"],
+            "decimal_comma = true",
+            ["1.250", "980.5", ""],
+        ),
+        (
+            ["1,250", "980,5", "250"],
+            "decimal_comma = false",
+            ["", "", "250"],
+        ),
+        (
+            ["1,250", "980,5", "250"],
+            "thousands_separator = ','",
+            ["1250", "", "250"],
+        ),
+    ] {
+        let payments = parse_payments(&csv_with_amounts(&amounts), options);
+        let found = Vec::from_iter(payments.iter().map(|(_, amount, _)| amount.as_str()));
+        assert_eq!(found, expected, "{amounts:?} {options}");
+    }
+}
+
+#[test]
+fn a_file_that_mixes_conventions_is_refused_with_both_lines() {
+    for (rows, column) in [
+        (["980,5", "1", "980.5"], "amount"),
+        (["1;22/11/2026", "1;2026-11-22", "1;11/22/2026"], "execution_date"),
+    ] {
+        let error = read_csv(csv_with_amounts(&rows).as_bytes(), &mapping(), &mut no_progress())
+            .expect_err("the rows disagree")
+            .to_string();
+        assert!(
+            error.starts_with(&format!("PAY-0005: line 5: {column}: ")) && error.contains("line 3"),
+            "{error}"
+        );
     }
 }
 

@@ -59,7 +59,7 @@ fn measure(directory: &Path) -> Result<bool, csv::Error> {
 
 fn count(path: &Path) -> Result<[usize; 3], Box<dyn Error>> {
     let report =
-        summarize(&read_statements_from(std::fs::File::open(path)?, ReadLimits::STREAMED)?.statements);
+        summarize(&read_statements_from(std::fs::File::open(path)?, ReadLimits::STREAMED, None)?.statements);
     Ok([
         report.statements.len(),
         report.entries,

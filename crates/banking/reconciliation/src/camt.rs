@@ -11,28 +11,24 @@ use crate::memory;
 use crate::references::reference;
 use crate::statement::{bank_date, join_words};
 use crate::{Amount, Balance, Entry, Format, Statement, StatementError};
-use bank_files::text::{TextEncoding, TextReader};
 use bank_files::xml::{Cursor, Tag};
 use detail::{StatedDetail, read_detail};
 use jiff::civil::Date;
 use payment_model::{LocatedError, PaymentsError};
-use std::io::Read;
+use text_input::TextReader;
 
 type XmlResult<T = ()> = Result<T, PaymentsError>;
 
 /// The limit on each kind of repeated element that is kept until its parent ends.
 const REPEATS_MAX: usize = 100_000;
 
-/// Appends the statements of a document that starts with `head`. The first may be a further page of the last
-/// one in `statements`.
+/// Appends the statements of a document. The first may be a further page of the last one in `statements`.
 pub(crate) fn read(
-    source: &mut dyn Read,
-    head: &[u8],
+    text: TextReader<'_>,
     statements: &mut Vec<Statement>,
     items: &mut ItemCount,
 ) -> Result<(), StatementError> {
-    let encoding = TextEncoding::detect_for_xml(head).map_err(StatementError::from_payments)?;
-    let mut cursor = Cursor::new(TextReader::new(source, encoding));
+    let mut cursor = Cursor::new(text);
     cursor.skip_stray_text();
     let mut reader = Reader {
         statements,

@@ -2,6 +2,7 @@
 //! escaped.
 
 use payment_model::{LocatedError, PaymentsError};
+use text_input::TextError;
 
 /// Why a file cannot be read. No statement of such a file is returned.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -15,6 +16,9 @@ pub enum StatementError {
     /// The file is truncated, or a part of it is invalid.
     #[error("RCN-0002: the file is truncated or damaged: {0}")]
     Damaged(LocatedError),
+    /// The file is not text in its encoding.
+    #[error("RCN-0002: {0}")]
+    Encoding(LocatedError),
     /// The file exceeds a limit.
     #[error("RCN-0003: the file has more than {max} {unit}; export a shorter period")]
     TooLarge {
@@ -34,13 +38,22 @@ impl From<std::io::Error> for StatementError {
     }
 }
 
+impl From<TextError> for StatementError {
+    fn from(error: TextError) -> Self {
+        match error {
+            TextError::Unreadable(text) => std::io::Error::other(text).into(),
+            error => Self::from_payments(error.into()),
+        }
+    }
+}
+
 impl StatementError {
     /// The stable code, with which the message starts.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
             Self::UnknownFormat(_) | Self::UnsupportedArchive(_) => "RCN-0001",
-            Self::Damaged(_) => "RCN-0002",
+            Self::Damaged(_) | Self::Encoding(_) => "RCN-0002",
             Self::TooLarge { .. } => "RCN-0003",
             Self::Stopped(_) => "RCN-0018",
         }
@@ -59,7 +72,8 @@ impl StatementError {
         match &mut self {
             Self::UnknownFormat(text)
             | Self::UnsupportedArchive(text)
-            | Self::Damaged(LocatedError { text, .. }) => {
+            | Self::Damaged(LocatedError { text, .. })
+            | Self::Encoding(LocatedError { text, .. }) => {
                 let name: String = name.chars().take(255).collect();
                 *text = format!("{text} (ZIP member {name:?})");
             }
@@ -71,9 +85,8 @@ impl StatementError {
     /// Converts an error of the XML cursor or the text decoder.
     pub(crate) fn from_payments(error: PaymentsError) -> Self {
         match error {
-            PaymentsError::Encoding(at) | PaymentsError::Xml(at) | PaymentsError::Content(at) => {
-                Self::damaged(at.line, &at.path, &at.text)
-            }
+            PaymentsError::Encoding(at) => Self::Encoding(at),
+            PaymentsError::Xml(at) | PaymentsError::Content(at) => Self::damaged(at.line, &at.path, &at.text),
             other => Self::damaged(0, "", &other.to_string()),
         }
     }

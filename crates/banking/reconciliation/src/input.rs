@@ -1,18 +1,18 @@
 //! Detects a file's compression and format, and enforces the size limits.
 //!
-//! Content is streamed twice. The first pass checks its size and checksum, counts its entries and finds its encoding, so that a
-//! damaged archive or a decompression bomb is refused before it is parsed.
+//! Content is streamed twice. The first pass checks its size and checksum and counts its entries, so that a damaged
+//! archive or a decompression bomb is refused before it is parsed.
 
 mod census;
 mod zip;
 
+use crate::error::quote;
 use crate::memory;
-use crate::mt940::TextSurvey;
 use crate::{Statement, StatementError, camt, mt940};
-use bank_files::text::TextEncoding;
 use flate2::Crc;
 use flate2::read::{DeflateDecoder, GzEncoder, MultiGzDecoder};
 use std::io::{self, Read, Seek, SeekFrom};
+use text_input::{NamedEncoding, TextReader};
 
 /// The size limit of [`read_statements`], both before and after decompression.
 pub const FILE_BYTES_MAX: usize = 64 << 20;
@@ -23,7 +23,7 @@ pub const UPLOAD_BYTES_MAX: usize = 256 << 20;
 /// How much of a file decides its format.
 const HEAD_BYTES: u64 = 4_096;
 /// How much is read at a time.
-pub(crate) const CHUNK_BYTES: u64 = 64 << 10;
+const CHUNK_BYTES: u64 = 64 << 10;
 /// No reader accepts a text, a tag or a line of nearly this size, even in UTF-16.
 const UNBROKEN_BYTES_MAX: usize = 64 << 20;
 const GZIP_SIGNATURE: &[u8] = b"\x1f\x8b";
@@ -55,7 +55,7 @@ pub fn read_statements(bytes: &[u8]) -> Result<Vec<Statement>, StatementError> {
         bytes: FILE_BYTES_MAX,
         items: ITEMS_MAX,
     };
-    read_statements_from(io::Cursor::new(bytes), limits).map(|file| file.statements)
+    read_statements_from(io::Cursor::new(bytes), limits, None).map(|file| file.statements)
 }
 
 /// What was read from a file or an archive.
@@ -63,7 +63,8 @@ pub fn read_statements(bytes: &[u8]) -> Result<Vec<Statement>, StatementError> {
 pub struct StatementFile {
     /// The statements and notifications in the file's order.
     pub statements: Vec<Statement>,
-    /// One for each member of an archive that was skipped because it is not a statement.
+    /// One for each member of an archive that was skipped because it is not a statement, and one that shows how
+    /// a named encoding has spelled some words.
     pub warnings: Vec<String>,
 }
 
@@ -104,7 +105,7 @@ fn is_compressed(head: &[u8]) -> bool {
 
 /// Reads all statements of a camt.053, camt.054 or MT940 file, which may be compressed with gzip, or of a ZIP
 /// archive of such files. The source is read from its start, needs no buffering, and must not change meanwhile.
-/// Only the statements are kept in memory.
+/// Only the statements are kept in memory. `encoding` applies to content without a byte order mark or a declaration.
 ///
 /// A statement that lacks a balance or does not add up is returned like any other; see
 /// [`Statement::adds_up`].
@@ -114,14 +115,19 @@ fn is_compressed(head: &[u8]) -> bool {
 pub fn read_statements_from(
     source: impl Read + Seek,
     limits: ReadLimits,
+    encoding: Option<NamedEncoding>,
 ) -> Result<StatementFile, StatementError> {
-    let outcome = read_file(source, limits);
+    let outcome = read_file(source, limits, encoding);
     // The decoders report a refusal as damage.
     budget::reserve(0)?;
     outcome
 }
 
-fn read_file(mut source: impl Read + Seek, limits: ReadLimits) -> Result<StatementFile, StatementError> {
+fn read_file(
+    mut source: impl Read + Seek,
+    limits: ReadLimits,
+    encoding: Option<NamedEncoding>,
+) -> Result<StatementFile, StatementError> {
     let length = source.seek(SeekFrom::End(0))?;
     let mut reader = Reader {
         statements: Vec::new(),
@@ -131,6 +137,7 @@ fn read_file(mut source: impl Read + Seek, limits: ReadLimits) -> Result<Stateme
         },
         content_bytes: 0,
         bytes_max: limits.bytes,
+        encoding,
     };
     reader.check_size(length)?;
     source.rewind()?;
@@ -154,10 +161,39 @@ fn read_file(mut source: impl Read + Seek, limits: ReadLimits) -> Result<Stateme
             },
         )?;
     }
+    warnings.extend(encoding.and_then(|_| spelling_check(&reader.statements)));
     Ok(StatementFile {
         statements: reader.statements,
         warnings,
     })
+}
+
+/// Any code page decodes any file, so only a person can see that the wrong one was named. Words are shown without digits,
+/// because a description may hold a card number.
+fn spelling_check(statements: &[Statement]) -> Option<String> {
+    const WORDS_MAX: usize = 8;
+    let entries = statements.iter().flat_map(|it| &it.entries);
+    let texts = entries.flat_map(|entry| {
+        let details = entry.details.iter();
+        let texts = details.flat_map(|it| it.counterparty_name.iter().chain([&it.description]));
+        texts.chain([&entry.description])
+    });
+    let mut shown = Vec::new();
+    for word in texts
+        .flat_map(|text| text.split(|c: char| c.is_numeric() || (c.is_ascii() && !c.is_alphabetic())))
+        .filter(|word| !word.is_ascii())
+        .map(quote)
+    {
+        if !shown.contains(&word) {
+            shown.push(word);
+        }
+        if shown.len() == WORDS_MAX {
+            break;
+        }
+    }
+    let shown = shown.join(", ");
+    (!shown.is_empty())
+        .then(|| format!("if these words are misspelled, the file has another encoding: {shown}"))
 }
 
 enum Compression {
@@ -202,6 +238,7 @@ struct Reader {
     items: ItemCount,
     content_bytes: u64,
     bytes_max: usize,
+    encoding: Option<NamedEncoding>,
 }
 
 impl Reader {
@@ -254,12 +291,12 @@ impl Reader {
                 "the archive contains another archive".to_owned(),
             ));
         }
-        let unicode =
-            TextEncoding::detect_for_csv(&head, true, None).map_err(StatementError::from_payments)?;
-        let is_xml = unicode.decode_lossy(&head).trim_start().starts_with('<');
-        let (mut crc, mut survey) = (Crc::new(), TextSurvey::default());
+        let encoding = NamedEncoding::choose(&head, self.encoding);
+        let start = encoding.clone().unwrap_or(NamedEncoding::UTF_8).preview(&head);
+        let is_xml = start.trim_start().starts_with('<');
+        let mut crc = Crc::new();
         let mut census = census::Census::default();
-        let (mut chunk, mut unbroken_bytes) = (head.clone(), 0);
+        let (mut chunk, mut unbroken_bytes) = (head, 0);
         while !chunk.is_empty() {
             self.content_bytes += chunk.len() as u64;
             self.check_size(self.content_bytes)?;
@@ -279,7 +316,6 @@ impl Reader {
                 census.add_xml(&chunk);
             } else {
                 census.add_mt940(&chunk);
-                survey.add(&chunk);
             }
             self.items.check_room(census.items())?;
             chunk = read_up_to(&mut stream, CHUNK_BYTES)?;
@@ -292,12 +328,21 @@ impl Reader {
                 "the content does not match its CRC-32 checksum",
             ));
         }
-        let mut stream = content.open(source)?;
+        let stream = content.open(source)?;
+        let text = encoding.map(|encoding| TextReader::new(stream, encoding));
         if is_xml {
-            return camt::read(&mut stream, &head, &mut self.statements, &mut self.items);
+            return camt::read(text?, &mut self.statements, &mut self.items);
         }
-        let statements = mt940::read(survey.lines(&mut stream, &head), &mut self.items)?;
-        Ok(memory::extend(&mut self.statements, statements)?)
+        let lines = text.map(|text| mt940::Lines::new(text, census.has_at_signs));
+        match lines
+            .map_err(StatementError::from)
+            .and_then(|lines| mt940::read(lines, &mut self.items))
+        {
+            Ok(statements) => Ok(memory::extend(&mut self.statements, statements)?),
+            // No encoding would make a statement of an image or a letter.
+            Err(StatementError::Encoding(_)) if census.items() == 0 => Err(mt940::no_statement()),
+            Err(error) => Err(error),
+        }
     }
 }
 

@@ -14,16 +14,19 @@ use crate::input::ItemCount;
 use crate::memory;
 use crate::{Balance, Format, Statement, StatementError};
 use fields::{Field, Fields, Kind};
-use lines::Lines;
 use values::StatementLine;
 
-pub(crate) use lines::TextSurvey;
+pub(crate) use lines::Lines;
 
 /// The limit on the text of a field or an entry. The standard allows 390 characters.
 const TEXT_BYTES_MAX: usize = 1 << 20;
 
 fn text_too_long(line: u64) -> StatementError {
     StatementError::damaged(line, "", &format!("a field has more than {TEXT_BYTES_MAX} bytes"))
+}
+
+pub(crate) fn no_statement() -> StatementError {
+    StatementError::UnknownFormat("the file contains no statement".to_owned())
 }
 
 pub(crate) fn read(lines: Lines<'_>, items: &mut ItemCount) -> Result<Vec<Statement>, StatementError> {
@@ -59,9 +62,7 @@ pub(crate) fn read(lines: Lines<'_>, items: &mut ItemCount) -> Result<Vec<Statem
         statement.opening.is_some() || statement.closing.is_some() || !statement.entries.is_empty()
     };
     if !reader.statements.iter().any(has_content) {
-        return Err(StatementError::UnknownFormat(
-            "the file contains no statement".to_owned(),
-        ));
+        return Err(no_statement());
     }
     Ok(reader.statements)
 }

@@ -36,7 +36,7 @@ impl Seek for Trickle<'_> {
 #[test]
 fn archives_give_the_statements_of_their_members_despite_short_reads() {
     for archive in ARCHIVES {
-        let outcome = read_statements_from(Trickle(Cursor::new(archive)), ReadLimits::STREAMED);
+        let outcome = read_statements_from(Trickle(Cursor::new(archive)), ReadLimits::STREAMED, None);
         assert_eq!(outcome.map(|file| file.statements), Ok(read(&days())));
     }
 }
@@ -91,7 +91,7 @@ fn the_members_of_an_archive_share_its_limits() {
         (3_999, 4, Some("RCN-0003")),
         (4_000, 3, Some("RCN-0003")),
     ] {
-        let outcome = read_statements_from(Cursor::new(ARCHIVES[2]), ReadLimits { bytes, items });
+        let outcome = read_statements_from(Cursor::new(ARCHIVES[2]), ReadLimits { bytes, items }, None);
         assert_eq!(outcome.err().map(|error| error.code()), code);
     }
 }
@@ -128,7 +128,7 @@ fn one_item_cannot_grow_without_limit() {
 #[test]
 fn members_that_are_not_statements_are_skipped_with_a_warning() {
     let archive: &[u8] = include_bytes!("archives/documents.zip");
-    let file = read_statements_from(Cursor::new(archive), ReadLimits::STREAMED).unwrap();
+    let file = read_statements_from(Cursor::new(archive), ReadLimits::STREAMED, None).unwrap();
     assert_eq!((file.statements, file.warnings.len()), (read(&days()), 3));
 }
 

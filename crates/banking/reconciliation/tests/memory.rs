@@ -60,7 +60,8 @@ fn entries_are_counted_before_they_are_stored() {
                 items,
                 ..ReadLimits::STREAMED
             };
-            let outcome = request(1).in_blocking_scope(|| read_statements_from(Cursor::new(&text), limits));
+            let outcome =
+                request(1).in_blocking_scope(|| read_statements_from(Cursor::new(&text), limits, None));
             assert_eq!(outcome.err().map(|it| it.code()), Some(code));
         }
     }
@@ -146,7 +147,7 @@ fn a_reference_of_any_length_is_stored() {
 fn an_endless_text_is_refused_before_the_rest_of_the_file_is_read() {
     for start in ["<Document><!--", ":20:A\n:86:"] {
         let mut file = Cursor::new(start.to_owned() + &"a".repeat(80 << 20));
-        let error = read_statements_from(&mut file, ReadLimits::STREAMED).unwrap_err();
+        let error = read_statements_from(&mut file, ReadLimits::STREAMED, None).unwrap_err();
         assert_eq!(error.code(), "RCN-0003");
         assert!(file.position() < 65 << 20);
     }

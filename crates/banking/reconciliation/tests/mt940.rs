@@ -1,8 +1,10 @@
 //! Reading MT940 in the banks' dialects.
 
 use crate::support::{mt940, read};
-use reconciliation::{Entry, FILE_BYTES_MAX, StatementError, read_statements, summarize};
-use std::io::Write;
+use reconciliation::{
+    Entry, FILE_BYTES_MAX, ReadLimits, StatementError, read_statements, read_statements_from, summarize,
+};
+use std::io::{Cursor, Write};
 
 fn entry(fields: &str) -> Entry {
     let text = format!(":20:A\n:25:1\n:28C:1\n:60F:C260301EUR0,\n{fields}\n:62F:C260301EUR0,\n");
@@ -124,21 +126,30 @@ fn headers_trailers_and_line_ends_do_not_change_the_statements() {
 }
 
 #[test]
-fn encodings_and_compression_are_detected() {
+fn a_code_page_is_read_only_if_it_is_named() {
     let text = mt940(2, 0, &[(100, "A")]);
     let latin1: Vec<u8> = text.chars().map(|c| c as u8).collect();
     let utf16: Vec<u8> = format!("\u{feff}{text}")
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
-    for bytes in [gzip(&latin1), latin1, utf16] {
-        assert_eq!(read_statements(&bytes).unwrap(), read(&text));
+    let read_as = |bytes: &[u8], label: &str| {
+        read_statements_from(Cursor::new(bytes), ReadLimits::STREAMED, label.parse().ok())
+    };
+    assert_eq!(read_statements(&utf16).unwrap(), read(&text));
+    for bytes in [&gzip(&latin1), &latin1, &utf16] {
+        assert_eq!(read_as(bytes, "windows-1252").unwrap().statements, read(&text));
+    }
+    for refused in [read_as(&latin1, ""), read_as(text.as_bytes(), "windows-1252")] {
+        assert!(
+            matches!(&refused, Err(StatementError::Encoding(at)) if at.line == 6),
+            "{refused:?}"
+        );
     }
     let cyrillic = b":20:A\n:25:1\n:61:260302C1,NTRF\n:86:\xce\xef\xeb\xe0\xf2\xe0\n:62F:C260302KZT1,\n";
-    assert_eq!(
-        read_statements(cyrillic).unwrap()[0].entries[0].description,
-        "Оплата"
-    );
+    let file = read_as(cyrillic, "windows-1251").unwrap();
+    assert_eq!(file.statements[0].entries[0].description, "Оплата");
+    assert!(file.warnings[0].contains("Оплата"), "{:?}", file.warnings);
 }
 
 #[test]
@@ -210,6 +221,7 @@ fn other_files_are_refused_with_their_code() {
     for (bytes, code) in [
         (Vec::new(), "RCN-0001"),
         (b"date,amount\n2026-03-02,1\n".to_vec(), "RCN-0001"),
+        (b"\x89PNG\r\n".to_vec(), "RCN-0001"),
         (b"PK\x03\x04".to_vec(), "RCN-0002"),
         (compressed[..compressed.len() - 4].to_vec(), "RCN-0002"),
         (vec![0; FILE_BYTES_MAX + 1], "RCN-0003"),

@@ -1,23 +1,31 @@
-//! Reads text and CSV files as people and spreadsheets save them: compressed with gzip or not, and with any line
-//! ending. A code page is never guessed, because a wrong guess silently changes names.
+//! Reads text and CSV files as people and spreadsheets save them. A code page is never guessed, because a wrong guess
+//! silently changes names.
 //!
-//! Pure crates use this one, so it must not do I/O, read clocks or draw randomness.
+//! Pure crates use this one, so it must not open files, read clocks or draw randomness.
+//!
+//! # File map
+//!
+//! - Choosing the encoding: `encoding.rs`. Decoding a stream: `reader.rs`.
+//! - The delimiter and the header row: `csv/table.rs`. Quoting: `csv/records.rs`.
+//! - Numbers: `cells/number.rs`. Dates and times: `cells/time.rs`.
 
+pub mod cells;
+pub mod csv;
 pub mod encoding;
-mod records;
+mod error;
+mod reader;
 #[cfg(test)]
 mod tests;
 
-pub use csv::StringRecord;
 pub use encoding::NamedEncoding;
-pub use records::{DELIMITERS, ROW_BYTES_MAX, ROW_CELLS_MAX, Records};
+pub use error::{EncodingProblem, RowProblem, TextError};
+pub use reader::TextReader;
 
-use encoding_rs::{DecoderResult, Encoding, UTF_8, WINDOWS_1252};
 use flate2::read::MultiGzDecoder;
 use std::borrow::Cow;
 use std::io::Read;
 
-/// How much is decompressed or decoded between two checks of the budget.
+/// How much is decompressed or decoded at a time.
 const CHUNK_BYTES: usize = 64 << 10;
 
 const OTHER_FORMATS: &[(&[u8], &str)] = &[
@@ -31,44 +39,12 @@ const OTHER_FORMATS: &[(&[u8], &str)] = &[
     ),
     (b"%PDF", "a PDF document; use the data file that it was made from"),
     (b"{\\rtf", "an RTF document; save it as plain text in UTF-8"),
-    (b"\xff\xfe\0\0", "encoded in UTF-32; save it as UTF-8"),
-    (b"\0\0\xfe\xff", "encoded in UTF-32; save it as UTF-8"),
     (b"\xfd7zXZ", "compressed with xz; decompress it"),
     (b"\x28\xb5\x2f\xfd", "compressed with Zstandard; decompress it"),
 ];
 
-/// Why a file is not readable as text. Callers add their own error code.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TextError {
-    #[error("the file is larger than {} MiB", .max_bytes >> 20)]
-    TooLarge { max_bytes: usize },
-    #[error("the gzip file expands to more than {} MiB", .max_bytes >> 20)]
-    ExpandsTooFar { max_bytes: usize },
-    #[error("the gzip file is truncated or damaged ({0}); download or compress it again")]
-    DamagedGzip(String),
-    #[error("the file is {0}")]
-    OtherFormat(&'static str),
-    #[error(
-        "the file has zero bytes, so it is damaged or in UTF-16 without a byte order mark; save it as UTF-8"
-    )]
-    ZeroBytes,
-    #[error(
-        "line {line}: the text is in UTF-8, and {encoding} would garble it; save the whole file as UTF-8, and name no other encoding"
-    )]
-    IsUtf8 { encoding: &'static str, line: usize },
-    #[error(
-        "line {line}: the text is not valid {encoding}; save the file as UTF-8, or set `encoding` to the one that it has, such as windows-1250"
-    )]
-    Malformed { encoding: &'static str, line: usize },
-    #[error("line {line}: the row is longer than {} MiB; check for a missing closing quote", ROW_BYTES_MAX >> 20)]
-    RowTooLong { line: u64 },
-    #[error("line {line}: the row has more than {ROW_CELLS_MAX} cells")]
-    RowTooWide { line: u64 },
-    #[error(transparent)]
-    Stopped(#[from] budget::Refusal),
-}
-
-/// A file's text, without a byte order mark and with `\n` as its only line ending. Owned UTF-8 is decoded in place.
+/// A file's text, without a byte order mark and with `\n` as its only line ending. The file may be compressed with gzip.
+/// Owned UTF-8 is decoded in place.
 ///
 /// # Errors
 /// Fails if [`decompress`] does, if the file has another format or encoding, or at the first invalid byte.
@@ -79,15 +55,14 @@ pub fn decode(
 ) -> Result<String, TextError> {
     let bytes = decompress(bytes, max_bytes)?;
     refuse_other_formats(&bytes)?;
-    let encoding = encoding::choose(&bytes, named)?;
-    if encoding.is_ascii_compatible() && bytes.iter().take(2).any(|byte| *byte == 0) {
-        return Err(TextError::ZeroBytes);
-    }
+    let encoding = NamedEncoding::choose(&bytes, named)?;
     // Measuring first avoids allocating for the worst case, which is three times the file's size.
     let mut length = 0;
     visit_decoded(&bytes, encoding, &mut |chunk| length += chunk.len())?;
     let text = match bytes {
-        Cow::Owned(bytes) if encoding == UTF_8 => String::from_utf8(bytes).expect("the bytes were validated"),
+        Cow::Owned(bytes) if encoding == NamedEncoding::UTF_8 => {
+            String::from_utf8(bytes).expect("the bytes were validated")
+        }
         bytes => {
             budget::reserve(length)?;
             let mut text = String::with_capacity(length);
@@ -96,29 +71,6 @@ pub fn decode(
         }
     };
     Ok(normalize(text))
-}
-
-/// Like [`decode`], for files in which only ASCII matters, such as times and numbers. Every code page is read as
-/// Windows-1252, invalid bytes are replaced, and what concatenation and old editors leave behind is dropped.
-///
-/// # Errors
-/// Fails if [`decompress`] does, or if the file is not text.
-pub fn decode_lossy(bytes: Cow<'_, [u8]>, max_bytes: usize) -> Result<String, TextError> {
-    let bytes = decompress(bytes, max_bytes)?;
-    refuse_other_formats(&bytes)?;
-    budget::reserve(3 * bytes.len())?;
-    let encoding = if str::from_utf8(&bytes).is_ok() {
-        UTF_8
-    } else {
-        WINDOWS_1252
-    };
-    let (text, _, _) = encoding.decode(&bytes);
-    let text = text.trim_end_matches(['\0', '\u{1a}']);
-    if text.contains('\0') {
-        return Err(TextError::ZeroBytes);
-    }
-    budget::reserve(2 * text.len())?;
-    Ok(normalize(text.replace("\r\r\n", "\n")).replace('\u{feff}', ""))
 }
 
 /// The content of a gzip file. Any other file is returned as it is.
@@ -160,26 +112,16 @@ fn refuse_other_formats(bytes: &[u8]) -> Result<(), TextError> {
 }
 
 fn visit_decoded(
-    mut bytes: &[u8],
-    encoding: &'static Encoding,
+    bytes: &[u8],
+    encoding: NamedEncoding,
     visit: &mut dyn FnMut(&str),
 ) -> Result<(), TextError> {
-    let mut decoder = encoding.new_decoder_without_bom_handling();
-    let (mut chunk, mut line) = (String::with_capacity(CHUNK_BYTES), 1);
+    let mut reader = TextReader::new(bytes, encoding);
     loop {
         budget::reserve(0)?;
-        chunk.clear();
-        let (result, read) = decoder.decode_to_string_without_replacement(bytes, &mut chunk, true);
-        line += chunk.matches('\n').count();
-        bytes = &bytes[read..];
-        visit(&chunk);
-        match result {
-            DecoderResult::OutputFull => {}
-            DecoderResult::InputEmpty => return Ok(()),
-            DecoderResult::Malformed(..) => {
-                let encoding = encoding.name();
-                return Err(TextError::Malformed { encoding, line });
-            }
+        match reader.read_chunk()? {
+            "" => return Ok(()),
+            chunk => visit(chunk),
         }
     }
 }

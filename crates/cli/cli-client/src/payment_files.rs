@@ -25,6 +25,8 @@ pub struct UploadOptions<'a> {
     pub later: &'a str,
     /// The suspected duplicates to pay, as `NUMBERS@CODE`.
     pub confirm: Option<&'a str>,
+    /// The name of the file's encoding.
+    pub encoding: Option<&'a str>,
     /// Whether the response includes the pain.002 report.
     pub with_status_report: bool,
 }
@@ -88,7 +90,12 @@ impl PaymentFilesClient {
 impl UploadOptions<'_> {
     fn to_query(&self) -> String {
         let confirm = encode_path_segment(self.confirm.unwrap_or_default());
-        format!("later={}&confirm={confirm}", self.later)
+        let encoding = self.encoding.map(|name| format!("&encoding={name}"));
+        format!(
+            "later={}&confirm={confirm}{}",
+            self.later,
+            encoding.unwrap_or_default()
+        )
     }
 }
 

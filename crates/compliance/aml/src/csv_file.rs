@@ -9,7 +9,9 @@ use crate::{AmlError, Backtest, Decimal, Payment, Report, Rules, StructuringRule
 use foldhash::{HashMap, HashSet};
 use header::Header;
 use std::io::Read;
-use text_input::{NamedEncoding, Records, StringRecord};
+use text_input::cells::{Convention, DateOrder, DecimalMark};
+use text_input::csv::Record;
+use text_input::{NamedEncoding, RowProblem, TextError};
 use values::TimeKind;
 
 /// The limit applies both before and after decompression.
@@ -110,25 +112,28 @@ struct Table {
     /// The id of each line that has one.
     ids: HashMap<u64, String>,
     time_kind: Option<TimeKind>,
+    decimal_mark: Convention<DecimalMark>,
+    date_order: Convention<DateOrder>,
 }
 
 impl Table {
     fn parse(text: &str, options: &CsvOptions) -> Result<Self, AmlError> {
-        let (header, mut records): (Header, Records<'_>) = header::find(text, !options.ignore_amounts)?;
+        let (header, records) = header::find(text, !options.ignore_amounts)?;
         let mut table = Self::default();
-        let mut record = StringRecord::new();
-        while let Some(line) = records.read(&mut record)? {
+        for record in records {
+            let record = record.map_err(|error| match error {
+                TextError::Row {
+                    line,
+                    reason: reason @ RowProblem::UnclosedQuote { column },
+                } => header.error(line, column, &reason.to_string()),
+                error => error.into(),
+            })?;
             let row = Row {
                 header: &header,
                 record: &record,
-                line,
+                line: record.line,
             };
             row.check_width()?;
-            let has_swallowed_lines =
-                records.unclosed_quote_line().is_some() && record[record.len() - 1].contains('\n');
-            if has_swallowed_lines {
-                return Err(row.error(record.len() - 1, "the value's opening quote is never closed"));
-            }
             table.push(&row, options)?;
         }
         Ok(table)
@@ -145,7 +150,9 @@ impl Table {
                 None => options.ledger,
             },
             amount: match header.amount {
-                Some(column) => row.parse(column, |text| values::amount(text, options.scale))?,
+                Some(column) => row.parse(column, |text| {
+                    values::amount(text, options.scale, row.line, &mut self.decimal_mark)
+                })?,
                 None => 1,
             },
             timestamp_ns: row.parse(header.time, |text| self.time(text, row, options))?,
@@ -163,12 +170,14 @@ impl Table {
 
     fn time(&mut self, text: &str, row: &Row<'_>, options: &CsvOptions) -> Result<u64, String> {
         let date = row.header.date.map(|column| row.cell(column));
+        let date = date.filter(|_| values::is_time_of_day(text));
+        self.date_order
+            .observe(row.line, DateOrder::shown_by(date.unwrap_or(text)))?;
+        let order = self.date_order.get();
         let (time_ns, kind) = match date {
-            Some(date) if values::is_time_of_day(text) => {
-                values::time(&format!("{date} {text}"), options.step_s)
-                    .map_err(|reason| format!("with the date \"{}\" {reason}", excerpt(date)))?
-            }
-            _ => values::time(text, options.step_s)?,
+            Some(date) => values::time(&format!("{date} {text}"), options.step_s, order)
+                .map_err(|reason| format!("with the date \"{}\" {reason}", excerpt(date)))?,
+            None => values::time(text, options.step_s, order)?,
         };
         if *self.time_kind.get_or_insert(kind) != kind {
             return Err("mixes step numbers with calendar times; use one kind in all rows".to_owned());
@@ -207,13 +216,13 @@ impl Table {
 
 struct Row<'a> {
     header: &'a Header,
-    record: &'a StringRecord,
+    record: &'a Record,
     line: u64,
 }
 
 impl Row<'_> {
     fn cell(&self, column: usize) -> &str {
-        self.record.get(column).unwrap_or_default().trim()
+        self.record.cell(column)
     }
 
     fn required(&self, column: usize) -> Result<&str, AmlError> {
@@ -231,7 +240,7 @@ impl Row<'_> {
 
     /// A surplus value means that an unquoted delimiter has shifted the others.
     fn check_width(&self) -> Result<(), AmlError> {
-        match (self.header.names.len()..self.record.len()).find(|&column| !self.cell(column).is_empty()) {
+        match (self.header.names.len()..self.record.width()).find(|&column| !self.cell(column).is_empty()) {
             Some(column) => Err(self.error(
                 column,
                 "the row has more values than the header; quote values that contain the delimiter",
@@ -241,12 +250,7 @@ impl Row<'_> {
     }
 
     fn error(&self, column: usize, reason: &str) -> AmlError {
-        let name = self.header.names.get(column).filter(|name| !name.is_empty());
-        AmlError::InvalidRow {
-            line: self.line,
-            column: name.map_or_else(|| (column + 1).to_string(), |name| excerpt(name)),
-            reason: reason.to_owned(),
-        }
+        self.header.error(self.line, column, reason)
     }
 }
 

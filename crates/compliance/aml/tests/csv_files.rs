@@ -91,15 +91,16 @@ fn times_are_read_in_every_supported_form() {
 #[test]
 fn amounts_are_converted_to_minor_units_exactly() {
     let exact = rules(r#"{"min_amount":"123456750","cycle":{"match_percent":100}}"#);
-    for amount in [
-        "1234567.5",
-        "1234567,5000",
-        "1,234,567.50",
-        "1.234.567,50",
-        "1 234 567,5",
-        "12,34,567.5",
+    for (amount, mark) in [
+        ("1234567.5", '.'),
+        ("1234567,5000", ','),
+        ("1,234,567.50", '.'),
+        ("1.234.567,50", ','),
+        ("1 234 567,5", ','),
+        ("12,34,567.5", '.'),
     ] {
-        let text = format!("{HEADER}a,b,\"{amount}\",1\nb,a,1234567.50,2\nc,d,1234567.49,3\n");
+        let text =
+            format!("{HEADER}a,b,\"{amount}\",1\nb,a,\"1234567{mark}50\",2\nc,d,\"1234567{mark}49\",3\n");
         let report = backtest_csv(text.as_bytes(), &exact, &CsvOptions::default()).unwrap();
         assert_eq!(
             (report.alerts.len(), report.counters.out_of_scope),
@@ -131,6 +132,20 @@ fn a_bad_row_is_named_by_line_and_column() {
         assert!(
             matches!(&error, AmlError::InvalidRow { line: 4, column, .. } if column == expected),
             "{row}: {error}"
+        );
+    }
+}
+
+#[test]
+fn a_file_that_mixes_conventions_is_refused() {
+    for (rows, expected) in [
+        ("a,b,1.5,1\nb,a,\"1,5\",2", "amount"),
+        ("a,b,1,31/01/2026\nb,a,1,01/31/2026", "time"),
+    ] {
+        let error = read(format!("{HEADER}{rows}")).unwrap_err();
+        assert!(
+            matches!(&error, AmlError::InvalidRow { line: 3, column, .. } if column == expected),
+            "{rows}: {error}"
         );
     }
 }

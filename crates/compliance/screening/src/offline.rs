@@ -4,10 +4,11 @@
 
 use crate::error::{ListError, OfflineError};
 use crate::input::read_text;
-use crate::input::table::{DELIMITERS, Row, Table, rows};
+use crate::input::table::{Row, RowErrors, Table, rows};
 use crate::{Hit, Index, Lookup, NAME_BYTES_MAX, TextKind, compare};
 use serde::Serialize;
 use std::io::{self, BufWriter, Write};
+use text_input::csv::Layout;
 
 const NAME_COLUMNS: &[&str] = &["query", "name", "fullname"];
 
@@ -47,14 +48,13 @@ struct PairResult<'a> {
 
 /// Screens each name of a file, and writes its hits in the order of the file.
 ///
-/// The file has one name per line, or is CSV with a column `query`, `name` or `full_name`. It may be compressed with
-/// gzip. Empty lines are skipped.
+/// The file has one name per line, or is CSV with a column `query`, `name` or `full_name`. Empty lines are skipped.
 ///
 /// # Errors
 /// Fails if the file is rejected, or if `output` fails.
 pub fn check_names(
     index: &Index,
-    names_file: &[u8],
+    names_file: &str,
     threshold: f32,
     format: OutputFormat,
     output: impl Write,
@@ -80,12 +80,12 @@ pub fn check_names(
 
 /// Compares `name1`, the screened name, with `name2`, the listed name, in each row of a CSV file.
 ///
-/// A file without a header must have exactly these two columns. It may be compressed with gzip.
+/// A file without a header must have exactly these two columns.
 ///
 /// # Errors
 /// Fails if the file is rejected, or if `output` fails.
 pub fn compare_pairs(
-    pairs_file: &[u8],
+    pairs_file: &str,
     threshold: f32,
     format: OutputFormat,
     output: impl Write,
@@ -142,10 +142,9 @@ pub fn read_columns<const N: usize>(file: &[u8], columns: [&str; N]) -> Result<V
 }
 
 fn named_columns<const N: usize>(text: &str, keys: [&str; N]) -> Option<Result<Vec<[String; N]>, ListError>> {
-    let table = match Table::find(text, |row| keys.iter().all(|key| row.column(&[key]).is_some())) {
-        Ok(table) => table?,
-        Err(error) => return Some(Err(error)),
-    };
+    let is_header = |row: &Row| keys.iter().all(|key| row.column(&[key]).is_some());
+    let table = Table::find(text, |row| usize::from(is_header(row))).ok();
+    let table = table.filter(|table| is_header(&table.header))?;
     let columns = keys.map(|key| table.header.column(&[key]).unwrap_or_default());
     let read_row = |row: Result<Row, ListError>| {
         let row = row?;
@@ -158,15 +157,14 @@ fn named_columns<const N: usize>(text: &str, keys: [&str; N]) -> Option<Result<V
     Some(table.rows().map(read_row).collect())
 }
 
-fn read_names(file: &[u8]) -> Result<Vec<String>, ListError> {
-    let text = read_text(file, None)?;
-    if let Some(rows) = NAME_COLUMNS.iter().find_map(|key| named_columns(&text, [key])) {
+fn read_names(text: &str) -> Result<Vec<String>, ListError> {
+    if text.trim().is_empty() {
+        return Err(ListError::Empty("no name was given".into()));
+    }
+    if let Some(rows) = NAME_COLUMNS.iter().find_map(|key| named_columns(text, [key])) {
         return Ok(rows?.into_iter().map(|[name]| name).collect());
     }
-    if DELIMITERS
-        .into_iter()
-        .any(|delimiter| looks_like_table(&text, delimiter))
-    {
+    if looks_like_table(text, Layout::detect(text, |_| 0)?.delimiter) {
         return Err(ListError::UnknownFormat(
             "the file has several columns, but none is headed `name`, `query` or `full_name`".into(),
         ));
@@ -198,28 +196,24 @@ fn unquoted(line: &str) -> String {
     }
 }
 
-fn read_pairs(file: &[u8]) -> Result<Vec<[String; 2]>, ListError> {
-    let text = read_text(file, None)?;
-    if let Some(pairs) = named_columns(&text, ["name1", "name2"]) {
+fn read_pairs(text: &str) -> Result<Vec<[String; 2]>, ListError> {
+    if let Some(pairs) = named_columns(text, ["name1", "name2"]) {
         return pairs;
     }
-    let read_with = |delimiter| -> Result<Vec<[String; 2]>, ListError> {
-        let read_row = |row: Result<Row, ListError>| {
-            let row = row?;
-            if row.require_width(2).is_err() {
-                return Err(row.damaged(
-                    "expected two columns; quote names with commas, or add the header `name1,name2`",
-                ));
-            }
-            Ok([checked(row.cell(0), row.line)?, checked(row.cell(1), row.line)?])
-        };
-        rows(&text, delimiter).map(read_row).collect()
+    let is_pair = |row: &Row| row.require_width(2).is_ok();
+    let layout = Layout::detect(text, |row| usize::from(is_pair(row)))?;
+    let read_row = |row: Result<Row, ListError>| {
+        let row = row?;
+        if !is_pair(&row) {
+            return Err(
+                row.damaged("expected two columns; quote names with commas, or add the header `name1,name2`")
+            );
+        }
+        Ok([checked(row.cell(0), row.line)?, checked(row.cell(1), row.line)?])
     };
-    // The comma comes last, because names contain it.
-    b"\t;|"
-        .iter()
-        .find_map(|&delimiter| read_with(delimiter).ok())
-        .map_or_else(|| read_with(b','), Ok)
+    let filled =
+        rows(text, layout.delimiter).filter(|row| !row.as_ref().is_ok_and(|row| row.used_width() == 0));
+    filled.map(read_row).collect()
 }
 
 fn checked(name: &str, line: u64) -> Result<String, ListError> {

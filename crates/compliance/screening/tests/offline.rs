@@ -6,8 +6,7 @@ use std::sync::Arc;
 fn check(file: &str, format: OutputFormat) -> Result<String, &'static str> {
     let index = Index::new([Arc::new(read_list(&[UN.as_bytes()]).unwrap())]);
     let mut output = Vec::new();
-    check_names(&index, file.as_bytes(), DEFAULT_THRESHOLD, format, &mut output)
-        .map_err(|error| error.code())?;
+    check_names(&index, file, DEFAULT_THRESHOLD, format, &mut output).map_err(|error| error.code())?;
     Ok(String::from_utf8(output).unwrap())
 }
 
@@ -74,13 +73,7 @@ fn each_pair_gets_one_line_with_or_without_a_header() {
         "name2,note,name1\nOrlo Vantrek,,\"Vantrek, Orlo\"\nOrlo Vantrek,,Ilka\n",
     ] {
         let mut output = Vec::new();
-        let summary = compare_pairs(
-            file.as_bytes(),
-            DEFAULT_THRESHOLD,
-            OutputFormat::Json,
-            &mut output,
-        )
-        .unwrap();
+        let summary = compare_pairs(file, DEFAULT_THRESHOLD, OutputFormat::Json, &mut output).unwrap();
         assert_eq!((summary.total, summary.matched), (2, 1));
         let found = select(str::from_utf8(&output).unwrap(), ["/name1", "/match"]);
         assert_eq!(found, json!([["Vantrek, Orlo", true], ["Ilka", false]]), "{file}");
@@ -90,18 +83,13 @@ fn each_pair_gets_one_line_with_or_without_a_header() {
 #[test]
 fn a_bad_row_stops_the_comparison_before_any_output() {
     let mut output = Vec::new();
-    let error = compare_pairs(
-        b"a,b\nc,d,e\n",
-        DEFAULT_THRESHOLD,
-        OutputFormat::Json,
-        &mut output,
-    )
-    .unwrap_err();
+    let error =
+        compare_pairs("a,b\nc,d,e\n", DEFAULT_THRESHOLD, OutputFormat::Json, &mut output).unwrap_err();
     assert_eq!((error.code(), output.len()), ("SCR-0004", 0));
 }
 
 #[test]
 fn a_failed_write_is_reported() {
-    let error = compare_pairs(b"a,b\n", DEFAULT_THRESHOLD, OutputFormat::Json, &mut [0; 4][..]).unwrap_err();
+    let error = compare_pairs("a,b\n", DEFAULT_THRESHOLD, OutputFormat::Json, &mut [0; 4][..]).unwrap_err();
     assert_eq!(error.code(), "SCR-0008");
 }

@@ -1,5 +1,7 @@
 //! The crate's errors and their stable codes.
 
+use text_input::TextError;
+
 /// Why a policy, a file or a backtest was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AutoscaleError {
@@ -23,6 +25,21 @@ impl AutoscaleError {
             Self::InvalidFile(_) => "ASC-0002",
             Self::InvalidRow { .. } => "ASC-0003",
             Self::UnusableSeries(_) => "ASC-0004",
+        }
+    }
+}
+
+impl From<TextError> for AutoscaleError {
+    fn from(error: TextError) -> Self {
+        match error {
+            TextError::Row { line, reason } => Self::InvalidRow {
+                line,
+                reason: reason.to_string(),
+            },
+            TextError::TooLarge { .. } | TextError::ExpandsTooFar { .. } => {
+                Self::InvalidFile(format!("{error}; export it with a longer step"))
+            }
+            _ => Self::InvalidFile(error.to_string()),
         }
     }
 }

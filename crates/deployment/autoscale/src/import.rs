@@ -2,22 +2,23 @@
 //!
 //! The reader does not guess where a wrong guess would change the series. It stops with the line and the fix.
 
-mod layout;
-mod number;
-mod time;
+mod columns;
 
-pub use number::DecimalMark;
-pub use time::DateOrder;
+pub use text_input::cells::{DateOrder, DecimalMark};
 
+use crate::decision::is_measurement;
 use crate::error::AutoscaleError;
 use crate::history::Sample;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, TimeZone};
-use layout::Layout;
 use std::collections::HashSet;
-use text_input::TextError;
-use time::Moment;
+use std::fmt::Display;
+use text_input::NamedEncoding;
+use text_input::cells::{Convention, DateError, Moment, Number};
+
+/// What tools write for a gap in a series.
+const MISSING: [&str; 9] = ["", "-", "na", "n/a", "#n/a", "nan", "null", "none", "undefined"];
 
 /// The largest file that [`read_csv`] accepts, before and after decompression: 64 MiB.
 pub const MAX_CSV_BYTES: usize = 64 << 20;
@@ -27,6 +28,8 @@ pub const MAX_CSV_ROWS: usize = 2_000_000;
 /// The settings of [`read_csv`]. Each one is needed only if the file leaves it open.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct CsvOptions {
+    /// The encoding of a file without a byte order mark. Default: UTF-8.
+    pub encoding: Option<NamedEncoding>,
     /// The zone of times without an offset. Default: UTC.
     pub time_zone: Option<TimeZone>,
     /// A name from the header, or a position that counts from 1.
@@ -42,22 +45,12 @@ struct Row {
     line: u64,
     time: String,
     value: String,
+    /// Programs that separate cells with commas write decimal points.
+    implies_point: bool,
 }
 
 fn row_error(line: u64, reason: String) -> AutoscaleError {
     AutoscaleError::InvalidRow { line, reason }
-}
-
-fn decode(bytes: &[u8]) -> Result<String, AutoscaleError> {
-    let reason = match text_input::decode_lossy(bytes.into(), MAX_CSV_BYTES) {
-        Ok(text) if text.trim().is_empty() => "the file is empty".to_owned(),
-        Ok(text) => return Ok(text),
-        Err(error @ (TextError::TooLarge { .. } | TextError::ExpandsTooFar { .. })) => {
-            format!("{error}; export it with a longer step")
-        }
-        Err(error) => error.to_string(),
-    };
-    Err(AutoscaleError::InvalidFile(reason))
 }
 
 /// A cell's text for a message: quoted, escaped and cut short.
@@ -73,29 +66,99 @@ fn quoted(cell: &str) -> String {
 /// `ASC-0002` if the file is empty, too large or not text, or if its columns are unclear.
 /// `ASC-0003`, with the line, for an invalid or ambiguous cell, or two values for one time.
 pub fn read_csv(bytes: &[u8], options: &CsvOptions) -> Result<Vec<Sample>, AutoscaleError> {
-    let text = decode(bytes)?;
-    let layout = Layout::detect(&text, options)?;
-    let rows = layout.rows(&text)?;
-    let mark = options
-        .decimal_mark
-        .or_else(|| rows.iter().find_map(|row| number::shown_mark(&row.value)));
-    let order = options
-        .date_order
-        .or_else(|| rows.iter().find_map(|row| time::shown_order(&row.time)));
+    let text = text_input::decode(bytes.into(), MAX_CSV_BYTES, options.encoding)?;
+    if text.trim().is_empty() {
+        return Err(AutoscaleError::InvalidFile("the file is empty".to_owned()));
+    }
+    let rows = columns::read_rows(&text, options)?;
+    let mark = match options.decimal_mark {
+        None => convention(
+            &rows,
+            |row| &row.value,
+            |cell| DecimalMark::shown_by(split_exponent(cell).0),
+        )?,
+        given => given,
+    };
+    let order = match options.date_order {
+        None => convention(&rows, |row| &row.time, DateOrder::shown_by)?,
+        given => given,
+    };
     let mut clock = LocalClock::new(&rows, order, options);
     let mut samples = Vec::with_capacity(rows.len());
     for row in &rows {
-        let invalid =
-            |what, cell, reason| row_error(row.line, format!("the {what} {} {reason}", quoted(cell)));
-        // Programs that separate cells with commas write decimal points.
-        let implies_point = layout.delimiter == b',' && !row.value.contains(',');
-        let mark = mark.or(implies_point.then_some(DecimalMark::Point));
-        let time = time::parse(&row.time, order).and_then(|moment| clock.resolve(moment));
-        let time = time.map_err(|reason| invalid("time", &row.time, reason))?;
-        let value = number::parse(&row.value, mark).map_err(|reason| invalid("value", &row.value, reason))?;
+        let invalid = |what: &str, cell: &str, reason: &str| {
+            row_error(row.line, format!("the {what} {} {reason}", quoted(cell)))
+        };
+        let moment = parse_time(&row.time, order).map_err(|error| match error {
+            DateError::Ambiguous => invalid("time", &row.time, &format!("{error}, or set the date order")),
+            _ => invalid("time", &row.time, &error.to_string()),
+        })?;
+        let time = clock
+            .resolve(moment)
+            .map_err(|reason| invalid("time", &row.time, reason))?;
+        let value = parse_value(row, mark).map_err(|reason| invalid("value", &row.value, reason))?;
         samples.extend(value.map(|value| (row.line, Sample { time, value })));
     }
     without_duplicates(samples)
+}
+
+/// What the cells of one column show.
+fn convention<T: Copy + PartialEq + Display>(
+    rows: &[Row],
+    cell_of: impl Fn(&Row) -> &String,
+    shown_by: impl Fn(&str) -> Option<T>,
+) -> Result<Option<T>, AutoscaleError> {
+    let mut convention = Convention::default();
+    for row in rows {
+        let cell = cell_of(row).as_str();
+        let observed = convention.observe(row.line, shown_by(cell));
+        observed.map_err(|reason| row_error(row.line, format!("{} {reason}", quoted(cell))))?;
+    }
+    Ok(convention.get())
+}
+
+fn parse_time(cell: &str, order: Option<DateOrder>) -> Result<Moment, DateError> {
+    Moment::from_number(cell).map_or_else(|| Moment::parse(cell, order), Ok)
+}
+
+fn split_exponent(cell: &str) -> (&str, &str) {
+    cell.split_once(['e', 'E']).unwrap_or((cell, "0"))
+}
+
+/// The number, and whether the other mark would read it as another one.
+fn parse_number(cell: &str, mark: DecimalMark) -> Option<(f64, bool)> {
+    let (mantissa, exponent) = split_exponent(cell.strip_prefix('+').unwrap_or(cell));
+    let (sign, digits) = mantissa
+        .strip_prefix('-')
+        .map_or(("", mantissa), |digits| ("-", digits));
+    let number = Number::parse(digits, mark).ok()?;
+    let value: f64 = format!("{sign}0{}0e{exponent}", number.plain).parse().ok()?;
+    Some((value, number.unclear_separator.is_some()))
+}
+
+fn is_number(cell: &str) -> bool {
+    parse_number(cell, DecimalMark::Point).is_some() || parse_number(cell, DecimalMark::Comma).is_some()
+}
+
+/// The row's value, or `None` for a gap. The error completes the sentence "the value … ".
+fn parse_value(row: &Row, mark: Option<DecimalMark>) -> Result<Option<f64>, &'static str> {
+    let cell = row.value.as_str();
+    if MISSING.iter().any(|word| cell.eq_ignore_ascii_case(word)) {
+        return Ok(None);
+    }
+    let mark = mark.or(row.implies_point.then_some(DecimalMark::Point));
+    match parse_number(cell, mark.unwrap_or_default()) {
+        Some((_, true)) if mark.is_none() => {
+            Err("could have decimals or grouped thousands; set the decimal mark")
+        }
+        Some((value, _)) if is_measurement(&value) => Ok(Some(value.abs())),
+        Some((value, _)) if value < 0.0 => Err("is negative, which a load cannot be"),
+        Some(_) => Err("is too large"),
+        None if is_number(cell) => {
+            Err("does not use the file's decimal mark; write all numbers the same way")
+        }
+        None => Err("is not a number; remove any unit, or leave the cell empty"),
+    }
 }
 
 fn without_duplicates(mut samples: Vec<(u64, Sample)>) -> Result<Vec<Sample>, AutoscaleError> {
@@ -129,10 +192,7 @@ struct LocalClock {
 
 impl LocalClock {
     fn new(rows: &[Row], order: Option<DateOrder>, options: &CsvOptions) -> Self {
-        let local = |row: Option<&Row>| match time::parse(&row?.time, order) {
-            Ok(Moment::Local(time)) => Some(time),
-            _ => None,
-        };
+        let local = |row: Option<&Row>| parse_time(&row?.time, order).ok().map(Moment::civil);
         Self {
             zone: options.time_zone.clone().unwrap_or(TimeZone::UTC),
             newest_first: local(rows.first()) > local(rows.last()),
@@ -141,10 +201,10 @@ impl LocalClock {
     }
 
     fn resolve(&mut self, moment: Moment) -> Result<Timestamp, &'static str> {
-        let local = match moment {
-            Moment::Exact(time) => return Ok(time),
-            Moment::Local(local) => local,
-        };
+        let local = moment.civil();
+        if let Some(offset) = moment.offset {
+            return offset.to_timestamp(local).map_err(|_| "is out of range");
+        }
         let candidates = self.zone.to_ambiguous_timestamp(local);
         let time = match candidates.offset() {
             // Some zones skip midnight, and a date without a time still names that day.

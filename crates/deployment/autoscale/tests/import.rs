@@ -24,7 +24,6 @@ fn every_common_spelling_gives_the_same_series() {
         "date\ttime\thost\treads\n21-Mar-2027\t00:00\th1\t1250,5\n21-Mar-2027\t14:30\th1\t7\n",
         ",ds,y\n0,2027/03/21 14:30,7\n1,2027/03/21 01:00,\n2,2027/03/21 02:00,NaN\n3,2027/03/21,1250.5\n",
         "t,v\n20270321,1250.5\nt,v\n20270321,1250.5\n# a comment\n20270321T143000Z,7\n",
-        "2027-03-21 00:00  1250.5\n2027-03-21 14:30  7\n",
     ] {
         assert_eq!(read(text).as_deref(), Ok(&expected[..]), "{text:?}");
     }
@@ -54,6 +53,22 @@ fn utf16_is_read_only_with_a_byte_order_mark() {
 }
 
 #[test]
+fn a_code_page_is_read_only_if_it_is_named() {
+    let file = b"Zeit;Gr\xf6\xdfe;b\n2027-03-21;1;2\n";
+    let error = read_csv(file, &CsvOptions::default()).unwrap_err().to_string();
+    assert!(
+        error.starts_with("ASC-0002: line 1: ") && error.contains("encoding"),
+        "{error}"
+    );
+    let options = CsvOptions {
+        encoding: "windows-1252".parse().ok(),
+        value_column: Some("Größe".to_owned()),
+        ..CsvOptions::default()
+    };
+    assert_eq!(read_csv(file, &options), read("2027-03-21,1"));
+}
+
+#[test]
 fn a_bad_or_ambiguous_row_is_refused_with_its_line() {
     for (text, expected) in [
         ("t,v\n2027-03-21,1\n\n2027-02-30,2\n", 4),
@@ -66,6 +81,8 @@ fn a_bad_or_ambiguous_row_is_refused_with_its_line() {
         ("t,v\n01/02/2027,1\n", 2),
         ("t;v\n2027-03-21;1,234\n", 2),
         ("t;v\n2027-03-21;1,5\n2027-03-22;2.5\n", 3),
+        ("t,v\n21/03/2027,1\n03/22/2027,2\n", 3),
+        ("t,v\n2027-03-21,1\n2027-03-22,\"2\n2027-03-23,3\n", 3),
         ("t,v\n46467.5,1\n", 2),
         ("t,v\n2027-03-21,ca. 1\n2027-03-22,2\n", 2),
         ("t,v\nx2027-03-21,1\n2027-03-22,2\n", 2),
@@ -98,7 +115,7 @@ fn options_settle_what_a_file_leaves_open() {
     let options = CsvOptions {
         value_column: Some("B".to_owned()),
         decimal_mark: Some(DecimalMark::Comma),
-        date_order: Some(DateOrder::DayFirst),
+        date_order: Some(DateOrder::Dmy),
         ..CsvOptions::default()
     };
     assert_eq!(

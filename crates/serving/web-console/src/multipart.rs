@@ -88,23 +88,24 @@ impl Upload {
     }
 }
 
-/// The choice of a text file's encoding. Each Windows code page is shown with letters that identify it in any language.
+/// The choice of a text file's encoding.
 pub(crate) fn encoding_field(v: &Visitor) -> Markup {
+    encoding_field_with(v, &[("", "Unicode")])
+}
+
+/// Lists the choices `first`, and then the code pages, each with letters that identify it in any language.
+pub(crate) fn encoding_field_with(v: &Visitor, first: &[(&str, &str)]) -> Markup {
     let code_pages = [
-        (1250, "Ł ř ő"),
-        (1251, "Ж я ї"),
-        (1252, "ä é ñ ø"),
-        (1253, "Ω λ"),
-        (1254, "Ş ğ ı"),
-        (1257, "ā ė ļ"),
+        ("windows-1250", "Windows-1250 (Ł ř ő)"),
+        ("windows-1251", "Windows-1251 (Ж я ї)"),
+        ("windows-1252", "Windows-1252 (ä é ñ ø)"),
+        ("windows-1253", "Windows-1253 (Ω λ)"),
+        ("windows-1254", "Windows-1254 (Ş ğ ı)"),
+        ("windows-1257", "Windows-1257 (ā ė ļ)"),
+        ("ibm866", "DOS 866 (Ж я)"),
     ];
-    let code_pages = code_pages.map(|(number, letters)| {
-        (
-            format!("windows-{number}"),
-            format!("Windows-{number} ({letters})"),
-        )
-    });
-    let options = std::iter::once((String::new(), "Unicode".to_owned())).chain(code_pages);
+    let options = first.iter().copied().chain(code_pages);
+    let options = options.map(|(value, label)| (value, label.to_owned()));
     html! { (crate::ui::Field::new("encoding", t!(v, "files-encoding"), "").options(options)) }
 }
 

@@ -3,6 +3,7 @@
 //! This module is pure, and must not make any correction that requires a guess.
 
 use super::IdentError;
+use text_input::cells::{normalize_char, strip_text_quoting};
 
 const ELECTRONIC_CHARS_MAX: usize = 70;
 
@@ -21,9 +22,7 @@ pub(super) fn normalize_text(text: &str) -> String {
     if is_electronic(text) {
         return text.to_owned();
     }
-    let visible = crate::identifiers::strip_text_quoting(text)
-        .chars()
-        .filter(|c| !is_invisible(*c));
+    let visible = strip_text_quoting(text).chars().filter(|c| !is_invisible(*c));
     let normalized: String = visible.map(normalize_char).collect();
     normalized.trim().to_owned()
 }
@@ -50,20 +49,6 @@ pub(super) fn to_electronic_format(text: &str) -> String {
 /// Zero-width spaces, direction marks and soft hyphens, which come from copying web pages and documents.
 fn is_invisible(c: char) -> bool {
     matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
-}
-
-/// Maps full-width characters, Arabic-Indic digits, and all kinds of spaces and dashes to ASCII.
-pub fn normalize_char(c: char) -> char {
-    let digit = |zero: char| char::from_digit(u32::from(c) - u32::from(zero), 10).unwrap_or(c);
-    match c {
-        '\u{ff01}'..='\u{ff5e}' => char::from_u32(u32::from(c) - 0xfee0).unwrap_or(c),
-        '\u{660}'..='\u{669}' => digit('\u{660}'),
-        '\u{6f0}'..='\u{6f9}' => digit('\u{6f0}'),
-        '\u{2010}'..='\u{2015}' | '\u{2212}' => '-',
-        '\n' => c,
-        c if c.is_whitespace() => ' ',
-        c => c,
-    }
 }
 
 /// Returns the Latin capital that a letter from another alphabet resembles.

@@ -3,8 +3,11 @@
 //! This module validates the options and must not read CSV itself.
 
 use super::Mapping;
+use crate::{LocatedError, PaymentsError};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
+use text_input::NamedEncoding;
+use text_input::cells::{DateOrder, DecimalMark};
 
 /// The supported columns. Columns that start with `x_` are ignored; any other column is an error.
 pub const CSV_COLUMNS: &[&str] = &[
@@ -25,14 +28,14 @@ pub const CSV_COLUMNS: &[&str] = &[
     "purpose",
 ];
 
-/// CSV format options that cannot be detected from a file.
+/// CSV format options. Each one overrides what a file shows.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, try_from = "Given")]
 pub struct CsvOptions {
-    /// The encoding to use if it cannot be detected. `None` means UTF-8.
-    pub encoding: Option<String>,
-    /// Whether the decimal separator is a comma instead of a point.
-    pub decimal_comma: bool,
+    /// The label of an encoding. It is checked when it is used, so that a stored mapping always loads.
+    encoding: Option<String>,
+    /// `None` leaves the decimal mark to each file.
+    pub decimal_mark: Option<DecimalMark>,
     /// The thousands separator, for amounts that are otherwise ambiguous.
     pub thousands_separator: Option<ThousandsSeparator>,
     /// The field order of ambiguous dates.
@@ -58,16 +61,16 @@ pub enum ThousandsSeparator {
     Apostrophe,
 }
 
-/// The order of day, month and year.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum DateOrder {
-    /// 22/11/2026
-    Dmy,
-    /// 11/22/2026
-    Mdy,
-    /// 2026/11/22
-    Ymd,
+impl ThousandsSeparator {
+    /// The character in its ASCII form.
+    pub fn symbol(self) -> char {
+        match self {
+            Self::Point => '.',
+            Self::Comma => ',',
+            Self::Blank => ' ',
+            Self::Apostrophe => '\'',
+        }
+    }
 }
 
 /// The `[csv]` section before validation.
@@ -75,7 +78,7 @@ pub enum DateOrder {
 #[serde(deny_unknown_fields, default)]
 struct Given {
     encoding: Option<String>,
-    decimal_comma: bool,
+    decimal_comma: Option<bool>,
     thousands_separator: Option<ThousandsSeparator>,
     date_order: Option<DateOrder>,
     columns: BTreeMap<String, HeaderNames>,
@@ -94,12 +97,14 @@ impl TryFrom<Given> for CsvOptions {
     type Error = String;
 
     fn try_from(raw: Given) -> Result<Self, String> {
-        let decimal_separator = if raw.decimal_comma {
-            ThousandsSeparator::Comma
-        } else {
-            ThousandsSeparator::Point
+        let decimal_mark = match (raw.decimal_comma, raw.thousands_separator) {
+            (Some(true), _) => Some(DecimalMark::Comma),
+            (Some(false), _) | (None, Some(ThousandsSeparator::Comma)) => Some(DecimalMark::Point),
+            (None, _) => None,
         };
-        if raw.thousands_separator == Some(decimal_separator) {
+        if raw.thousands_separator.map(ThousandsSeparator::symbol)
+            == Some(decimal_mark.unwrap_or_default().symbol())
+        {
             return Err(
                 "thousands_separator must differ from the decimal separator; see decimal_comma".to_owned(),
             );
@@ -131,7 +136,7 @@ impl TryFrom<Given> for CsvOptions {
         Ok(Self {
             is_built_in: false,
             encoding: raw.encoding,
-            decimal_comma: raw.decimal_comma,
+            decimal_mark,
             thousands_separator: raw.thousands_separator,
             date_order: raw.date_order,
             columns,
@@ -193,6 +198,23 @@ impl Mapping {
     /// The CSV format options.
     pub fn csv_options(&self) -> &CsvOptions {
         &self.file.csv
+    }
+
+    /// The encoding of a CSV file without a byte order mark, if the user or the mapping names one.
+    ///
+    /// # Errors
+    /// Fails if `csv.encoding` decides, and is unknown.
+    pub fn csv_encoding(&self) -> Result<Option<NamedEncoding>, PaymentsError> {
+        let (None, Some(label)) = (self.encoding, &self.file.csv.encoding) else {
+            return Ok(self.encoding);
+        };
+        label.parse::<NamedEncoding>().map(Some).map_err(|reason| {
+            PaymentsError::Encoding(LocatedError::new(
+                0,
+                "csv.encoding",
+                format!("{label:?} {reason}"),
+            ))
+        })
     }
 }
 

@@ -8,7 +8,7 @@ use crate::booking::import::describe_ledger;
 use crate::planning::directory_reader::DirectoryReader;
 use crate::planning::resolve::look_up_transfers;
 use crate::readers::csv_reader;
-use crate::readers::csv_reader::{SkippedRows, Table, parse_signed_amount};
+use crate::readers::csv_reader::{AmountFormat, Schema, SkippedRows, Table};
 use ledger::{AccountId, Amount, CreateTransferResult, Transfer, TransferId};
 use payment_model::directory::Directory;
 use payment_model::outcome::rejected_outcome;
@@ -125,7 +125,14 @@ pub fn import_dated_opening_balances(
         );
         let plan = match &row.error {
             Some(error) => Err((Reason::FileFormat, "", error.clone())),
-            None => plan_opening(mapping, &account, &currency, &cell("amount"), reports.len()),
+            None => plan_opening(
+                mapping,
+                &account,
+                &currency,
+                &cell("amount"),
+                row.amounts,
+                reports.len(),
+            ),
         };
         let mut label = None;
         let plan = plan.and_then(|plan| {
@@ -199,7 +206,12 @@ fn open_table<'a>(bytes: &'a [u8], mapping: &Mapping) -> Result<Table<'a>, Payme
         true => &COLUMNS[..REQUIRED_COLUMN_COUNT],
         false => COLUMNS,
     };
-    Table::from_bytes(bytes, options, columns, REQUIRED_COLUMN_COUNT)
+    let schema = Schema {
+        options,
+        columns,
+        required_count: REQUIRED_COLUMN_COUNT,
+    };
+    Table::from_bytes(bytes, mapping.csv_encoding()?, schema)
 }
 
 fn initial_label(account: AccountId, reference: &str, name: &str) -> Result<Option<InitialLabel>, RowError> {
@@ -230,6 +242,7 @@ fn plan_opening(
     account_name: &str,
     currency_code: &str,
     amount: &str,
+    format: AmountFormat,
     report_index: usize,
 ) -> Result<PlannedOpening, RowError> {
     let unknown_currency = || {
@@ -241,7 +254,8 @@ fn plan_opening(
     };
     let currency = mapping.currency(currency_code).ok_or_else(unknown_currency)?;
     let account = map_account(mapping, account_name, currency)?;
-    let parsed = parse_signed_amount(amount, currency_code, mapping.csv_options())
+    let parsed = format
+        .parse_signed(amount, currency_code)
         .and_then(|signed| Ok((signed.is_negative, signed.amount.to_minor(currency.scale)?)));
     let (is_negative, minor_units) = parsed.map_err(|error| {
         let text = match error {

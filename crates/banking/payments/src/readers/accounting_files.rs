@@ -1,14 +1,15 @@
 //! Reads an accountant's CSV files: journal entries, and the chart of accounts. The first error refuses the whole file.
 
-use crate::readers::csv_reader::{CsvRow, Table, csv_error, parse_date, parse_signed_amount};
+use crate::readers::csv_reader::{CsvRow, Schema, Table, csv_error};
 use jiff::civil::Date;
 use ledger::{EVENTS_PER_REQUEST_MAX, Side};
 use payment_model::canonical_entry_number;
-use payment_model::identifiers::strip_text_quoting;
 use payment_model::mapping::CsvOptions;
 use payment_model::port::NAME_CHARS_MAX;
-use payment_model::{AmountError, Decimal, PaymentsError};
+use payment_model::{Decimal, PaymentsError};
 use std::collections::HashMap;
+use text_input::cells::{DecimalMark, parse_date, strip_text_quoting};
+use text_input::{NamedEncoding, TextError};
 
 const JOURNAL_COLUMNS: &[&str] = &[
     "entry",
@@ -76,20 +77,28 @@ pub struct ChartLine {
 pub fn decode(
     bytes: &[u8],
     max_bytes: usize,
-    encoding: Option<text_input::NamedEncoding>,
+    encoding: Option<NamedEncoding>,
 ) -> Result<String, PaymentsError> {
     text_input::decode(bytes.into(), max_bytes, encoding).map_err(|error| match error {
-        text_input::TextError::Stopped(refusal) => refusal.into(),
-        text_input::TextError::Malformed { line, .. } | text_input::TextError::IsUtf8 { line, .. } => {
-            let message = error.to_string();
-            csv_error(
-                line as u64,
-                "",
-                message.trim_start_matches(&format!("line {line}: ")),
-            )
-        }
+        TextError::Stopped(refusal) => refusal.into(),
+        TextError::Encoding { line, reason } => csv_error(line, "", &reason.to_string()),
         error => csv_error(1, "", &error.to_string()),
     })
+}
+
+/// The first three columns are required, and rows above the header are refused if they have them.
+fn open_table<'a>(
+    text: &'a str,
+    columns: &'static [&'static str],
+    synonyms: &[(&str, &str)],
+) -> Result<Table<'a>, PaymentsError> {
+    let options = CsvOptions::built_in(synonyms);
+    let schema = Schema {
+        options: &options,
+        columns,
+        required_count: 3,
+    };
+    Table::from_bytes(text.as_bytes(), None, schema)
 }
 
 fn for_each_row(
@@ -130,30 +139,9 @@ fn cell(row: &CsvRow<'_>, column: &str) -> String {
 /// # Errors
 /// Names the line and the column of the first invalid cell.
 pub fn read_journal(text: &str) -> Result<Vec<FileEntry>, PaymentsError> {
-    let mut options = CsvOptions::built_in(JOURNAL_SYNONYMS);
-    // Rows above the header are refused if they have the first three columns.
-    let open = |options: &CsvOptions| Table::from_bytes(text.as_bytes(), options, JOURNAL_COLUMNS, 3);
-    let mut with_comma = options.clone();
-    with_comma.decimal_comma = true;
-    let mut has_comma = false;
-    for_each_row(open(&options)?, EVENTS_PER_REQUEST_MAX, |row| {
-        for amount in ["debit", "credit"]
-            .into_iter()
-            .filter_map(|column| row.get(column))
-        {
-            let parse = |options: &CsvOptions| {
-                parse_signed_amount(amount, &cell(row, "currency").to_uppercase(), options)
-            };
-            has_comma |= parse(&options).is_err_and(|it| !matches!(it, AmountError::Ambiguous { .. }))
-                && parse(&with_comma).is_ok();
-        }
-        Ok(())
-    })?;
-    options.decimal_comma = has_comma;
+    let table = open_table(text, JOURNAL_COLUMNS, JOURNAL_SYNONYMS)?;
     let mut journal = Journal::default();
-    for_each_row(open(&options)?, EVENTS_PER_REQUEST_MAX, |row| {
-        journal.add(row, &options)
-    })?;
+    for_each_row(table, EVENTS_PER_REQUEST_MAX, |row| journal.add(row))?;
     journal.entries.iter().try_for_each(refuse_repeated_rows)?;
     Ok(journal.entries)
 }
@@ -188,12 +176,9 @@ struct Journal {
 }
 
 impl Journal {
-    fn add(&mut self, row: &CsvRow<'_>, options: &CsvOptions) -> Result<(), PaymentsError> {
+    fn add(&mut self, row: &CsvRow<'_>) -> Result<(), PaymentsError> {
         let invalid = |column: &str, text: &str| csv_error(row.line, column, text);
-        let (side, amount) = match (
-            read_amount(row, "debit", options)?,
-            read_amount(row, "credit", options)?,
-        ) {
+        let (side, amount) = match (read_amount(row, "debit")?, read_amount(row, "credit")?) {
             (Some(amount), None) => (Side::Debit, amount),
             (None, Some(amount)) => (Side::Credit, amount),
             (Some(debits), Some(credits)) if self.is_total(row, [debits, credits]) => return Ok(()),
@@ -304,20 +289,18 @@ impl Journal {
 }
 
 /// Spreadsheets fill the unused side with a zero or a dash.
-fn read_amount(
-    row: &CsvRow<'_>,
-    column: &str,
-    options: &CsvOptions,
-) -> Result<Option<Decimal>, PaymentsError> {
+fn read_amount(row: &CsvRow<'_>, column: &str) -> Result<Option<Decimal>, PaymentsError> {
     let Some(text) = row.get(column).filter(|it| !matches!(*it, "-" | "–")) else {
         return Ok(None);
     };
-    let example = if options.decimal_comma {
-        "1250,50"
-    } else {
-        "1250.50"
+    let example = match row.amounts.mark {
+        DecimalMark::Point => "1250.50",
+        DecimalMark::Comma => "1250,50",
     };
-    let advice = match parse_signed_amount(text, &cell(row, "currency").to_uppercase(), options) {
+    let advice = match row
+        .amounts
+        .parse_signed(text, &cell(row, "currency").to_uppercase())
+    {
         Ok(it) if it.amount.same_value(Decimal::default()) => return Ok(None),
         Ok(it) if !it.is_negative => return Ok(Some(it.amount)),
         Ok(_) => "is negative; put it on the other side".to_owned(),
@@ -331,12 +314,7 @@ fn read_amount(
 /// # Errors
 /// Names the line and the column of the first invalid cell.
 pub fn read_chart(text: &str) -> Result<Vec<ChartLine>, PaymentsError> {
-    let table = Table::from_bytes(
-        text.as_bytes(),
-        &CsvOptions::built_in(CHART_SYNONYMS),
-        CHART_COLUMNS,
-        3,
-    )?;
+    let table = open_table(text, CHART_COLUMNS, CHART_SYNONYMS)?;
     let (mut chart, mut lines) = (Vec::new(), HashMap::new());
     for_each_row(table, CHART_CODES_MAX, |row| {
         let invalid = |column: &str, text: &str| csv_error(row.line, column, text);

@@ -4,27 +4,25 @@
 //! boundaries ambiguous rejects the whole file. This module must not depend on the ledger.
 
 mod cells;
-mod records;
 mod skipped_rows;
 mod table;
 mod totals;
 
-pub(crate) use cells::{parse_date, parse_signed_amount};
-use cells::{parse_decimal, without_currency};
-use payment_model::CSV_COLUMNS;
-use payment_model::identifiers::strip_text_quoting;
+pub(crate) use cells::AmountFormat;
 pub(crate) use skipped_rows::SkippedRows;
-pub(crate) use table::{CsvRow, Table, csv_error};
+pub(crate) use table::{CsvRow, Schema, Table, csv_error};
 
 use crate::readers::verified_file::VerifiedFile;
-use bank_files::text::{TextEncoding, TextReader};
-use payment_model::identifiers::{self, normalize_char};
+use payment_model::identifiers;
 use payment_model::mapping::CsvOptions;
 use payment_model::walk::{self};
 use payment_model::{
-    AccountRef, Agent, Batch, DeclaredTotals, Initiation, Issue, Mapping, Party, Payment, PaymentFile,
-    PaymentsError, Progress, Reason, SourceFormat, StatedAccount, VisitedPayment, Visitor, WalkEvent,
+    AccountRef, Agent, Batch, CSV_COLUMNS, DeclaredTotals, Initiation, Issue, LocatedError, Mapping, Party,
+    Payment, PaymentFile, PaymentsError, Progress, Reason, SourceFormat, StatedAccount, VisitedPayment,
+    Visitor, WalkEvent,
 };
+use text_input::cells::{normalize_char, strip_text_quoting};
+use text_input::{EncodingProblem, NamedEncoding, TextReader};
 
 /// The number of leading [`CSV_COLUMNS`] that are required.
 const REQUIRED_COLUMN_COUNT: usize = 5;
@@ -32,7 +30,8 @@ const REQUIRED_COLUMN_COUNT: usize = 5;
 /// Reads a whole file into memory. The delimiter is detected from the header row.
 ///
 /// # Errors
-/// Fails on an invalid encoding, on unknown, missing or duplicate columns, and on unclosed quotes.
+/// Fails on an invalid encoding, on unknown, missing or duplicate columns, on unclosed quotes, and on rows that
+/// write amounts or dates in different ways.
 pub fn read_csv(
     bytes: &[u8],
     mapping: &Mapping,
@@ -56,22 +55,13 @@ impl CsvFile {
             mapping: mapping.clone(),
         }
     }
-}
 
-impl PaymentFile for CsvFile {
-    fn is_csv(&self) -> bool {
-        true
-    }
-
-    fn walk(&mut self, visitor: &mut Visitor<'_>) -> Result<Initiation, PaymentsError> {
+    fn walk_in(
+        &mut self,
+        encoding: NamedEncoding,
+        visitor: &mut Visitor<'_>,
+    ) -> Result<Initiation, PaymentsError> {
         let Self { source_file, mapping } = self;
-        let options = mapping.csv_options();
-        let encoding = TextEncoding::detect_for_csv(
-            &source_file.head,
-            source_file.is_utf8,
-            options.encoding.as_deref(),
-        )?;
-        let head = encoding.decode_lossy(&source_file.head);
         let mut initiation = Initiation {
             source: SourceFormat::Csv,
             message_id: format!("CSV-{}", &source_file.sha256_hex()[..24]),
@@ -82,8 +72,16 @@ impl PaymentFile for CsvFile {
             issues: Vec::new(),
             notes: Vec::new(),
         };
+        let schema = Schema {
+            options: mapping.csv_options(),
+            columns: CSV_COLUMNS,
+            required_count: REQUIRED_COLUMN_COUNT,
+        };
+        let layout = schema.detect_layout(&encoding.preview(&source_file.head))?;
         let text = TextReader::new(source_file.reader()?, encoding);
-        let mut table = Table::open(text, &head, options, CSV_COLUMNS, REQUIRED_COLUMN_COUNT)?;
+        let mark = Table::open(text, layout, schema)?.find_decimal_mark()?;
+        let text = TextReader::new(source_file.reader()?, encoding);
+        let mut table = Table::open(text, layout, schema)?.with_decimal_mark(mark);
         let mut batches = BatchGrouper::default();
         let mut skipped = SkippedRows::default();
         while let Some(row) = table.next()? {
@@ -95,6 +93,34 @@ impl PaymentFile for CsvFile {
         let (notes, total_mismatch) = skipped.finish();
         initiation.notes = notes;
         initiation.issues.extend(total_mismatch);
+        Ok(initiation)
+    }
+}
+
+impl PaymentFile for CsvFile {
+    fn is_csv(&self) -> bool {
+        true
+    }
+
+    fn walk(&mut self, visitor: &mut Visitor<'_>) -> Result<Initiation, PaymentsError> {
+        let encoding = NamedEncoding::choose(&self.source_file.head, self.mapping.csv_encoding()?)?;
+        let Some(line) = self.source_file.utf8_line.filter(|_| encoding.is_code_page()) else {
+            return self.walk_in(encoding, visitor);
+        };
+        // The customer who saved the file need not know the bank's setting, so the status report refuses each payment.
+        let text = EncodingProblem::IsUtf8(encoding.name()).to_string();
+        let mut initiation = match self.walk_in(NamedEncoding::UTF_8, visitor) {
+            Err(PaymentsError::Encoding(_)) => {
+                return Err(PaymentsError::Encoding(LocatedError::new(line, "", text)));
+            }
+            result => result?,
+        };
+        initiation.issues.push(Issue {
+            line,
+            path: String::new(),
+            reason: Reason::FileFormat,
+            text,
+        });
         Ok(initiation)
     }
 }
@@ -164,7 +190,7 @@ fn parse_batch(row: &CsvRow<'_>, options: &CsvOptions) -> Batch {
         ..Batch::default()
     };
     if let Some(date) = row.get("execution_date") {
-        match cells::parse_date_and_time(date, options.date_order) {
+        match cells::parse_execution_date(date, options.date_order) {
             Ok(date) => batch.execution_date = Some(date),
             Err(text) => batch
                 .issues
@@ -230,8 +256,10 @@ fn parse_payment(row: &CsvRow<'_>, mapping: &Mapping) -> Payment {
         issues.push(row.issue("currency", Reason::UnknownCurrency, "is empty".to_owned()));
     }
     let code = payment.currency.as_deref().unwrap_or("");
-    let amount = row.get("amount").map(|text| (text, without_currency(text, code)));
-    match amount.map(|(text, number)| (text, parse_decimal(number, mapping.csv_options()))) {
+    match row
+        .get("amount")
+        .map(|text| (text, row.amounts.parse(text, code)))
+    {
         None => issues.push(row.issue("amount", Reason::InvalidAmount, "is empty".to_owned())),
         Some((_, Ok(amount))) => payment.amount = Some(amount),
         Some((text, Err(error))) => {

@@ -10,13 +10,13 @@ mod batch;
 mod remittance;
 
 use crate::readers::verified_file::VerifiedFile;
-use bank_files::text::{TextEncoding, TextReader};
 use bank_files::xml::{Cursor, Tag};
 use payment_model::walk::{self};
 use payment_model::{
     AccountRef, Agent, Decimal, DeclaredTotals, Initiation, Issue, LocatedError, Pain001Version, Party,
     PaymentFile, PaymentsError, Progress, Proxy, Reason, SourceFormat, StatedAccount, Visitor, identifiers,
 };
+use text_input::{NamedEncoding, TextReader};
 
 /// Each payment repeats the parties and issues of its batch and of the group header. A file may repeat this much for
 /// each payment, and [`REPEATED_EXTRA_BYTES_MAX`] in addition.
@@ -30,14 +30,18 @@ const REPEATED_EXTRA_BYTES_MAX: usize = 64 << 20;
 /// Fails on an invalid encoding, malformed XML, an unsupported message or version, a missing `MsgId`, or
 /// duplicate elements.
 pub fn read_pain001(bytes: &[u8], progress: &mut dyn FnMut(Progress)) -> Result<Initiation, PaymentsError> {
-    let text = TextReader::new(bytes, TextEncoding::detect_for_xml(bytes)?);
+    let text = TextReader::new(bytes, NamedEncoding::choose(bytes, None)?);
     walk::collect_payments(bytes.len() as u64, progress, |visitor| {
         parse_stream(text, visitor)
     })
 }
 
 /// A pain.001 file that is re-read on every walk.
-pub(crate) struct Pain001File(pub(crate) VerifiedFile);
+pub(crate) struct Pain001File {
+    pub(crate) source_file: VerifiedFile,
+    /// For a file that declares none.
+    pub(crate) encoding: Option<NamedEncoding>,
+}
 
 impl PaymentFile for Pain001File {
     fn is_csv(&self) -> bool {
@@ -45,8 +49,8 @@ impl PaymentFile for Pain001File {
     }
 
     fn walk(&mut self, visitor: &mut Visitor<'_>) -> Result<Initiation, PaymentsError> {
-        let encoding = TextEncoding::detect_for_xml(&self.0.head)?;
-        parse_stream(TextReader::new(self.0.reader()?, encoding), visitor)
+        let encoding = NamedEncoding::choose(&self.source_file.head, self.encoding)?;
+        parse_stream(TextReader::new(self.source_file.reader()?, encoding), visitor)
     }
 }
 

@@ -5,10 +5,9 @@
 use crate::readers::csv_reader::CsvFile;
 use crate::readers::pain001::Pain001File;
 use crate::readers::verified_file::VerifiedFile;
-use bank_files::text::TextEncoding;
-use payment_model::mapping::CsvOptions;
 use payment_model::{LocatedError, Mapping, PaymentFile, PaymentsError, Progress};
 use std::path::Path;
+use text_input::NamedEncoding;
 
 /// Opens a pain.001 or CSV file, and hashes it so that later walks can detect changes. Each walk holds one
 /// payment at a time, regardless of the file's size.
@@ -39,9 +38,17 @@ fn select_reader(
     source_file: VerifiedFile,
     mapping: &Mapping,
 ) -> Result<Box<dyn PaymentFile>, PaymentsError> {
-    let text = sniff_text(&source_file.head, source_file.is_utf8, mapping.csv_options())?;
-    Ok(if text.starts_with('<') {
-        Box::new(Pain001File(source_file))
+    // The mapping's encoding applies only to CSV.
+    let named = match source_file.head.trim_ascii_start().starts_with(b"<") {
+        true => mapping.encoding,
+        false => mapping.csv_encoding()?,
+    };
+    let start = sniff_text(&source_file.head, named)?;
+    Ok(if start.starts_with('<') {
+        Box::new(Pain001File {
+            source_file,
+            encoding: mapping.encoding,
+        })
     } else {
         Box::new(CsvFile::new(source_file, mapping))
     })
@@ -51,11 +58,11 @@ fn select_reader(
 ///
 /// # Errors
 /// Names the detected type if it is unsupported.
-pub(crate) fn sniff_text(head: &[u8], is_utf8: bool, options: &CsvOptions) -> Result<String, PaymentsError> {
+pub(crate) fn sniff_text(head: &[u8], named: Option<NamedEncoding>) -> Result<String, PaymentsError> {
     if let Some(kind) = detect_binary_format(head) {
         return Err(unsupported_type_error(kind));
     }
-    let text = TextEncoding::detect_for_csv(head, is_utf8, options.encoding.as_deref())?.decode_lossy(head);
+    let text = NamedEncoding::choose(head, named)?.preview(head);
     let start = text.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
     match detect_text_format(start) {
         Some(kind) => Err(unsupported_type_error(kind)),

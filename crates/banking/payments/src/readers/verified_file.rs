@@ -5,11 +5,11 @@
 //! book payments that were never checked, so each chunk is verified before it is returned.
 
 use aws_lc_rs::digest::{Context, SHA256};
-use bank_files::text::{self, read_full};
 use payment_model::{PaymentsError, Progress, Stage};
 use std::fs::File;
 use std::io::{self, Cursor, Read, Seek, SeekFrom};
 use std::path::Path;
+use text_input::encoding::Utf8Check;
 
 /// The maximum size of a payment file, in bytes.
 pub const FILE_BYTES_MAX: u64 = 512 * 1024 * 1024;
@@ -30,8 +30,8 @@ pub(crate) struct VerifiedFile {
     pub(crate) length: u64,
     /// The first bytes of the file.
     pub(crate) head: Vec<u8>,
-    /// Whether the content is UTF-8 that would decode differently in another encoding.
-    pub(crate) is_utf8: bool,
+    /// The first line in UTF-8 that a code page would garble.
+    pub(crate) utf8_line: Option<u64>,
     /// The running SHA-256 at the end of each chunk. The last one covers the whole file.
     digests: Vec<[u8; 32]>,
 }
@@ -71,16 +71,17 @@ impl VerifiedFile {
         let mut head = Vec::new();
         let mut digests = Vec::new();
         let mut context = Context::new(&SHA256);
-        let mut utf8 = text::Utf8Check::default();
+        let mut utf8 = Utf8Check::default();
         let mut chunk = vec![0; CHUNK_BYTES.min(expected_length as usize + 1)];
-        loop {
+        let utf8_line = loop {
             let bytes_read = read_full(&mut source, &mut chunk).map_err(PaymentsError::Read)?;
             let new_bytes = &chunk[..bytes_read];
             length += bytes_read as u64;
             check_size(length)?;
             let head_bytes = HEAD_BYTES.saturating_sub(head.len()).min(bytes_read);
             head.extend_from_slice(&new_bytes[..head_bytes]);
-            utf8.add(new_bytes);
+            let is_last = bytes_read < chunk.len();
+            let utf8_line = utf8.add(new_bytes, is_last);
             context.update(new_bytes);
             digests.push(current_digest(&context));
             progress(Progress {
@@ -88,15 +89,15 @@ impl VerifiedFile {
                 done: length,
                 total: expected_length.max(length),
             });
-            if bytes_read < chunk.len() {
-                break;
+            if is_last {
+                break utf8_line;
             }
-        }
+        };
         Ok(Self {
             source,
             length,
             head,
-            is_utf8: utf8.is_utf8(),
+            utf8_line,
             digests,
         })
     }
@@ -151,6 +152,20 @@ impl Read for VerifyingReader<'_> {
         self.chunk_offset += length;
         Ok(length)
     }
+}
+
+/// Reads until the buffer is full or the file ends.
+fn read_full(source: &mut impl Read, chunk: &mut [u8]) -> io::Result<usize> {
+    let mut filled = 0;
+    while filled < chunk.len() {
+        match source.read(&mut chunk[filled..]) {
+            Ok(0) => break,
+            Ok(read) => filled += read,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(filled)
 }
 
 fn check_size(bytes: u64) -> Result<(), PaymentsError> {

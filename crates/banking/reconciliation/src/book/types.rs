@@ -116,7 +116,7 @@ pub struct Report {
     /// The proof of the latest statement's balance after the import.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub balance: Option<super::BalanceProof>,
-    /// One for each member of a ZIP archive that was skipped because it is not a statement.
+    /// One for each member of a ZIP archive that was skipped because it is not a statement. With `encoding`, one shows some words as they were read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -10,6 +10,8 @@ pub(super) struct Census {
     halves: usize,
     /// Within the text of an MT940 entry, a line may start with `:20:` by chance.
     is_in_entries: bool,
+    /// Older German systems separate the lines of MT940 with two at signs.
+    pub(super) has_at_signs: bool,
 }
 
 impl Census {
@@ -26,6 +28,7 @@ impl Census {
                 }
                 [.., b'\n' | b'\r', b':', b'6', b'2'] => self.is_in_entries = false,
                 [.., 0 | b'\n' | b'\r', b':', b'2', b'0', b':'] if !self.is_in_entries => self.halves += 2,
+                [.., b'@', b'@', b':', b'2', b'5', b':'] => self.has_at_signs = true,
                 _ => {}
             }
         }

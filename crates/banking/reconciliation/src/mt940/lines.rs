@@ -1,82 +1,15 @@
-//! Decodes a stream of MT940 text into a sliding window of normalized lines.
+//! Turns a stream of MT940 text into a sliding window of normalized lines.
 
 use super::{TEXT_BYTES_MAX, text_too_long};
 use crate::StatementError;
-use crate::input::{CHUNK_BYTES, read_up_to};
-use bank_files::text::Utf8Check;
-use encoding_rs::{Decoder, Encoding, IBM866, UTF_8, WINDOWS_1251, WINDOWS_1252};
-use std::io::Read;
-use text_input::encoding::utf16_without_bom;
+use text_input::TextReader;
 
 /// How many lines are searched for the next tag. The limit keeps reading linear.
 pub(super) const LOOKAHEAD_LINES: usize = 12;
 
-/// Infers the encoding and the line separator from the whole file, because MT940 declares neither.
-#[derive(Default)]
-pub(crate) struct TextSurvey {
-    utf8: Utf8Check,
-    non_ascii: u64,
-    /// The non-ASCII bytes that follow two others.
-    in_runs: u64,
-    ibm866_letters: u64,
-    /// The last eight bytes, apart from the zeros of UTF-16.
-    recent: u64,
-    /// Older German systems separate lines with two at signs.
-    has_at_signs: bool,
-}
-
-impl TextSurvey {
-    pub(crate) fn add(&mut self, bytes: &[u8]) {
-        const AT_SIGNS: u64 = u64::from_be_bytes(*b"@@:25:\0\0");
-        self.utf8.add(bytes);
-        for &byte in bytes {
-            if byte == 0 {
-                continue;
-            }
-            self.recent = (self.recent << 8) | u64::from(byte);
-            self.has_at_signs |= (self.recent << 16) == AT_SIGNS;
-            if byte >= 0x80 {
-                self.non_ascii += 1;
-                self.in_runs += u64::from(self.recent & 0x0080_8080 == 0x0080_8080);
-                self.ibm866_letters += u64::from(byte <= 0xaf);
-            }
-        }
-    }
-
-    /// Cyrillic words consist of non-ASCII bytes, which are isolated in Latin text. The structure and the
-    /// references are ASCII, so a wrong guess affects only names and descriptions.
-    fn encoding(&self) -> &'static Encoding {
-        if self.utf8.is_utf8() {
-            UTF_8
-        } else if self.in_runs * 3 <= self.non_ascii {
-            WINDOWS_1252
-        } else if self.ibm866_letters * 3 > self.non_ascii {
-            IBM866
-        } else {
-            WINDOWS_1251
-        }
-    }
-
-    /// Opens the surveyed text, which starts with `head`.
-    pub(crate) fn lines<'a>(&self, source: &'a mut dyn Read, head: &[u8]) -> Lines<'a> {
-        Lines {
-            source,
-            // This decoder lets a byte order mark override the encoding.
-            decoder: utf16_without_bom(head).unwrap_or(self.encoding()).new_decoder(),
-            has_at_signs: self.has_at_signs,
-            has_ended: false,
-            pending: String::new(),
-            window: String::new(),
-            offset: 0,
-            lines_ahead: 0,
-            consumed: 0,
-        }
-    }
-}
-
 pub(crate) struct Lines<'a> {
-    source: &'a mut dyn Read,
-    decoder: Decoder,
+    text: TextReader<'a>,
+    /// Whether two at signs separate the lines.
     has_at_signs: bool,
     has_ended: bool,
     /// Decoded text that may be the start of a line separator.
@@ -88,7 +21,20 @@ pub(crate) struct Lines<'a> {
     consumed: u64,
 }
 
-impl Lines<'_> {
+impl<'a> Lines<'a> {
+    pub(crate) fn new(text: TextReader<'a>, has_at_signs: bool) -> Self {
+        Self {
+            text,
+            has_at_signs,
+            has_ended: false,
+            pending: String::new(),
+            window: String::new(),
+            offset: 0,
+            lines_ahead: 0,
+            consumed: 0,
+        }
+    }
+
     pub(super) fn consumed(&self) -> u64 {
         self.consumed
     }
@@ -116,15 +62,9 @@ impl Lines<'_> {
         if self.window.len() + self.pending.len() > TEXT_BYTES_MAX {
             return Err(text_too_long(self.consumed + self.lines_ahead as u64 + 1));
         }
-        let bytes = read_up_to(&mut *self.source, CHUNK_BYTES)?;
-        self.has_ended = bytes.is_empty();
-        let capacity = self.decoder.max_utf8_buffer_length(bytes.len());
-        self.pending
-            .reserve(capacity.expect("the size of a chunk cannot overflow"));
-        let (_, read, _) = self
-            .decoder
-            .decode_to_string(&bytes, &mut self.pending, self.has_ended);
-        assert_eq!(read, bytes.len(), "the buffer has room for the whole chunk");
+        let chunk = self.text.read_chunk()?;
+        self.has_ended = chunk.is_empty();
+        self.pending.push_str(chunk);
         let length = if self.has_ended {
             self.pending.len()
         } else {

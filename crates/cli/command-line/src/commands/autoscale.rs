@@ -1,5 +1,6 @@
 //! `shanraq autoscale`: shows what the planner decides, and replays a load series through it.
 
+use super::encoding::EncodingArgs;
 use super::monitor_api::{MonitorArgs, print_json, time};
 use crate::output::{items, print_line, text};
 use anyhow::{Context, Result, ensure};
@@ -40,6 +41,8 @@ enum Action {
 struct BacktestArgs {
     /// A CSV file with the columns `timestamp` and `value`.
     file: PathBuf,
+    #[command(flatten)]
+    text: EncodingArgs,
     /// The load that one node serves, in the unit of the values. Default: a twentieth of the peak.
     #[arg(long)]
     reads_per_node: Option<f64>,
@@ -133,6 +136,7 @@ fn backtest(args: &BacktestArgs, topology: Option<&Path>) -> Result<autoscale::R
         options.base_nodes = topology.writer_candidates().count() as u32;
     }
     let format = CsvOptions {
+        encoding: args.text.encoding,
         time_zone: args.time_zone.clone(),
         time_column: args.time_column.clone(),
         value_column: args.value_column.clone(),
@@ -141,8 +145,8 @@ fn backtest(args: &BacktestArgs, topology: Option<&Path>) -> Result<autoscale::R
             Mark::Comma => DecimalMark::Comma,
         }),
         date_order: args.date_order.map(|order| match order {
-            Order::DayFirst => DateOrder::DayFirst,
-            Order::MonthFirst => DateOrder::MonthFirst,
+            Order::DayFirst => DateOrder::Dmy,
+            Order::MonthFirst => DateOrder::Mdy,
         }),
     };
     let (name, mut bytes) = (args.file.display(), Vec::new());

@@ -6,6 +6,7 @@ mod summary;
 
 pub use summary::Summary;
 
+use super::encoding::PaymentEncodingArgs;
 use crate::progress::StageProgressBar;
 use anyhow::{Context, Error, Result, anyhow, ensure};
 use clap::{Args, ValueEnum};
@@ -56,6 +57,8 @@ pub struct ImportArgs {
     /// The day on which the opening balances count in the financial reports, such as 2026-10-31. Default: today.
     #[arg(long, value_name = "DAY", requires = "opening")]
     opening_date: Option<jiff::civil::Date>,
+    #[command(flatten)]
+    text: PaymentEncodingArgs,
     /// How to handle payments that are not due yet.
     #[arg(long, value_enum, default_value_t = FuturePayments::Refuse)]
     later: FuturePayments,
@@ -113,6 +116,7 @@ pub fn run(args: &ImportArgs) -> Result<bool> {
     // Otherwise the buffers that each pass frees would double the peak.
     allocator::set_eager_release(true);
     let mut mapping = Mapping::read(&args.mapping)?;
+    mapping.encoding = args.text.encoding;
     let mut ledger = GrpcPort::new(args.remote.connect()?);
     if let Some(zone) = super::time_zone::resolve(&args.remote, Some(&mapping)) {
         mapping.set_time_zone(&zone)?;

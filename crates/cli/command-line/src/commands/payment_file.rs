@@ -1,5 +1,6 @@
 //! `shanraq payment-file`: lets a node import payment files, and reads their receipts.
 
+use super::encoding::PaymentEncodingArgs;
 use super::import::FuturePayments;
 use crate::output::{format_time, print_line};
 use anyhow::{Context, Result};
@@ -70,6 +71,8 @@ enum PaymentFileCommand {
 struct FileArgs {
     /// The payment file.
     file: PathBuf,
+    #[command(flatten)]
+    text: PaymentEncodingArgs,
     /// How to handle payments that are not due yet.
     #[arg(long, value_enum, default_value_t = FuturePayments::Refuse)]
     later: FuturePayments,
@@ -88,6 +91,7 @@ impl FileArgs {
                 FuturePayments::Book => "book",
             },
             confirm: self.confirm.as_deref(),
+            encoding: self.text.encoding.map(|it| it.name()),
             with_status_report,
         }
     }

@@ -2,6 +2,7 @@
 
 mod proof;
 
+use super::encoding::EncodingArgs;
 use crate::output::{self, print_line};
 use anyhow::{Context, Result};
 use api_types::compliance::reconciliation::{
@@ -18,6 +19,7 @@ use serde_json::json;
 use std::fs::File;
 use std::io::Cursor;
 use std::path::{Path, PathBuf};
+use text_input::NamedEncoding;
 
 const PATH: &str = "/v1/reconciliations";
 /// An import that leaves more open breaks prints only their number.
@@ -43,6 +45,8 @@ enum Action {
         /// The statement files.
         #[arg(required = true)]
         files: Vec<PathBuf>,
+        #[command(flatten)]
+        text: EncodingArgs,
     },
     /// Show the state of every clearing account. Exits with 2 if a break is open or a difference is unexplained.
     Status,
@@ -127,6 +131,8 @@ struct ImportArgs {
     /// The statement files, of at most 2 GiB each. They may be compressed with gzip or ZIP.
     #[arg(required = true)]
     files: Vec<PathBuf>,
+    #[command(flatten)]
+    text: EncodingArgs,
     /// The bank account to import, if a file has several.
     #[arg(long)]
     bank_account: Option<String>,
@@ -171,7 +177,12 @@ pub fn run(args: &ReconcileArgs) -> Result<bool> {
     };
     let book = match &args.action {
         Action::Import(import) => return import.run(remote),
-        Action::Check { files } => return files.iter().try_for_each(|path| check(path, json)).map(|()| true),
+        Action::Check { files, text } => {
+            return files
+                .iter()
+                .try_for_each(|path| check(path, text.encoding, json))
+                .map(|()| true);
+        }
         Action::Status => {
             let list = client()?.get_as::<ReconciliationList>(PATH)?;
             output::print(list.json_items(), json)?;
@@ -236,13 +247,14 @@ fn open(path: &Path) -> Result<File> {
     File::open(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-fn check(path: &Path, json: bool) -> Result<()> {
+fn check(path: &Path, encoding: Option<NamedEncoding>, json: bool) -> Result<()> {
     let file = open(path)?;
     let parsed = if path.is_file() {
-        read_statements_from(file, ReadLimits::STREAMED)
+        read_statements_from(file, ReadLimits::STREAMED, encoding)
     } else {
         // A pipe cannot be read twice.
-        pack_for_upload(file).and_then(|bytes| read_statements_from(Cursor::new(bytes), ReadLimits::STREAMED))
+        pack_for_upload(file)
+            .and_then(|bytes| read_statements_from(Cursor::new(bytes), ReadLimits::STREAMED, encoding))
     };
     let parsed = parsed.with_context(|| path.display().to_string())?;
     print_warnings(&json!({ "warnings": parsed.warnings }));
@@ -265,6 +277,7 @@ impl ImportArgs {
         let optional = output::given_parameters(&[
             ("bank_account", self.bank_account.as_deref()),
             ("time_zone", self.time_zone.as_deref()),
+            ("encoding", self.text.encoding.map(NamedEncoding::name)),
         ]);
         let Self {
             window_days,

@@ -184,8 +184,8 @@ pub fn run(args: &ScreeningArgs) -> Result<bool> {
                 threshold.unwrap_or(DEFAULT_THRESHOLD),
                 BufWriter::new(stdout().lock()),
             );
-            let summary = screening::check_names(&index, input.as_bytes(), threshold, format, &mut out)
-                .context("the names")?;
+            let summary =
+                screening::check_names(&index, &input, threshold, format, &mut out).context("the names")?;
             out.flush()?;
             return Ok(names.is_some() || summary.matched == 0);
         }
@@ -198,13 +198,8 @@ pub fn run(args: &ScreeningArgs) -> Result<bool> {
                 threshold.unwrap_or(DEFAULT_THRESHOLD),
                 BufWriter::new(stdout().lock()),
             );
-            screening::compare_pairs(
-                read_text(pairs, text.encoding)?.as_bytes(),
-                threshold,
-                format,
-                &mut out,
-            )
-            .context("--pairs")?;
+            screening::compare_pairs(&read_text(pairs, text.encoding)?, threshold, format, &mut out)
+                .context("--pairs")?;
             return Ok(out.flush().map(|()| true)?);
         }
     };

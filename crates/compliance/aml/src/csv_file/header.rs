@@ -1,11 +1,8 @@
-//! Finds a file's delimiter, its header row and the columns that a backtest needs.
+//! Finds a file's header row and the columns that a backtest needs.
 
 use super::excerpt;
 use crate::AmlError;
-use text_input::{DELIMITERS, Records, StringRecord, TextError};
-
-/// Exports often put a title above the header.
-const MAX_TITLE_ROWS: usize = 20;
+use text_input::csv::{Record, Rows, Table};
 
 // Names are compared without case, spaces and punctuation. If a file has several, the first in the list wins.
 const PAYER: &[&str] = &[
@@ -60,100 +57,68 @@ pub(super) struct Header {
     pub ledger: Option<usize>,
 }
 
-/// Returns the header and the records after it. The header is the first row that names every required column.
-pub(super) fn find(text: &str, needs_amount: bool) -> Result<(Header, Records<'_>), AmlError> {
-    let mut closest: Option<(usize, AmlError)> = None;
-    let mut record = StringRecord::new();
-    for delimiter in DELIMITERS {
-        let mut records = Records::new(text, delimiter);
-        for _ in 0..=MAX_TITLE_ROWS {
-            let line = match records.read(&mut record) {
-                Ok(Some(line)) => line,
-                Ok(None) => break,
-                Err(TextError::Stopped(refusal)) => return Err(refusal.into()),
-                // The row may fit with another delimiter.
-                Err(error) => {
-                    closest.get_or_insert((0, error.into()));
-                    break;
-                }
-            };
-            let candidate = Candidate {
-                line,
-                keys: record.iter().map(key).collect(),
-            };
-            match candidate.to_header(&record, needs_amount) {
-                Ok(header) => return Ok((header, records)),
-                Err(error) => {
-                    let known = candidate.known_columns();
-                    if closest.as_ref().is_none_or(|(most, _)| known > *most) {
-                        closest = Some((known, error));
-                    }
-                }
-            }
-        }
-    }
-    let empty = || AmlError::InvalidFile("the file is empty; it needs a header row".to_owned());
-    Err(closest.map_or_else(empty, |(_, error)| error))
-}
-
-fn key(name: &str) -> String {
-    let letters = name.chars().filter(|letter| letter.is_alphanumeric());
-    letters.flat_map(char::to_lowercase).collect()
-}
-
-/// A row that may be the header.
-struct Candidate {
-    line: u64,
-    keys: Vec<String>,
-}
-
-impl Candidate {
-    fn to_header(&self, record: &StringRecord, needs_amount: bool) -> Result<Header, AmlError> {
-        let names: Vec<String> = record.iter().map(|name| name.trim().to_owned()).collect();
-        let required = |role: &str, aliases: &[&str]| {
-            self.column(aliases)?.ok_or_else(|| {
-                AmlError::InvalidFile(format!(
-                    "the header on line {} ({}) has no {role} column; name one of the columns {}",
-                    self.line,
-                    excerpt(&names.join(", ")),
-                    aliases.join(", "),
-                ))
-            })
-        };
-        Ok(Header {
-            payer: required("payer", PAYER)?,
-            payee: required("payee", PAYEE)?,
-            amount: needs_amount.then(|| required("amount", AMOUNT)).transpose()?,
-            time: required("time", TIME)?,
-            date: self.column(&["date"])?,
-            id: self.column(ID)?,
-            ledger: self.column(&["ledger", "ledger_id"])?,
-            names,
-        })
-    }
-
-    fn column(&self, aliases: &[&str]) -> Result<Option<usize>, AmlError> {
-        for alias in aliases {
-            let wanted = key(alias);
-            let mut columns = (0..self.keys.len()).filter(|&column| self.keys[column] == wanted);
-            match (columns.next(), columns.next()) {
-                (None, _) => {}
-                (column, None) => return Ok(column),
-                (Some(_), Some(_)) => {
-                    return Err(AmlError::InvalidFile(format!(
-                        "the header on line {} has two columns named {alias}; rename one",
-                        self.line
-                    )));
-                }
-            }
-        }
-        Ok(None)
-    }
-
-    fn known_columns(&self) -> usize {
+/// Returns the header and the rows below it. The header is the first row that names the most required columns.
+pub(super) fn find(text: &str, needs_amount: bool) -> Result<(Header, Rows<&[u8]>), AmlError> {
+    let score = |row: &Record| {
         let roles = [PAYER, PAYEE, AMOUNT, TIME].into_iter();
-        roles
-            .filter(|aliases| !matches!(self.column(aliases), Ok(None)))
-            .count()
+        roles.filter(|aliases| row.column(aliases).is_some()).count()
+    };
+    let Table {
+        header: row, rows, ..
+    } = Table::find(text, score)?;
+    if row.width() == 0 {
+        return Err(AmlError::InvalidFile(
+            "the file is empty; it needs a header row".to_owned(),
+        ));
+    }
+    let names: Vec<String> = row.cells().map(str::to_owned).collect();
+    let required = |role: &str, aliases: &[&str]| {
+        column(&row, aliases)?.ok_or_else(|| {
+            AmlError::InvalidFile(format!(
+                "the header on line {} ({}) has no {role} column; name one of the columns {}",
+                row.line,
+                excerpt(&names.join(", ")),
+                aliases.join(", "),
+            ))
+        })
+    };
+    let header = Header {
+        payer: required("payer", PAYER)?,
+        payee: required("payee", PAYEE)?,
+        amount: needs_amount.then(|| required("amount", AMOUNT)).transpose()?,
+        time: required("time", TIME)?,
+        date: column(&row, &["date"])?,
+        id: column(&row, ID)?,
+        ledger: column(&row, &["ledger", "ledger_id"])?,
+        names,
+    };
+    Ok((header, rows))
+}
+
+fn column(header: &Record, aliases: &[&str]) -> Result<Option<usize>, AmlError> {
+    for alias in aliases {
+        let mut columns = header.columns_named(alias);
+        match (columns.next(), columns.next()) {
+            (None, _) => {}
+            (column, None) => return Ok(column),
+            (Some(_), Some(_)) => {
+                return Err(AmlError::InvalidFile(format!(
+                    "the header on line {} has two columns named {alias}; rename one",
+                    header.line
+                )));
+            }
+        }
+    }
+    Ok(None)
+}
+
+impl Header {
+    pub fn error(&self, line: u64, column: usize, reason: &str) -> AmlError {
+        let name = self.names.get(column).filter(|name| !name.is_empty());
+        AmlError::InvalidRow {
+            line,
+            column: name.map_or_else(|| (column + 1).to_string(), |name| excerpt(name)),
+            reason: reason.to_owned(),
+        }
     }
 }

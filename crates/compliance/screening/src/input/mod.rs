@@ -6,16 +6,16 @@ pub(crate) mod xml;
 use crate::FILE_BYTES_MAX;
 use crate::error::ListError;
 use text_input::encoding::undo_double_encoding;
-use text_input::{NamedEncoding, TextError};
+use text_input::{NamedEncoding, RowProblem, TextError};
 
 /// Decodes a file into text whose lines end in a line feed.
 ///
 /// # Errors
 /// Fails if the file is empty, too large, or no text in that encoding.
 pub fn read_text(bytes: &[u8], encoding: Option<NamedEncoding>) -> Result<String, ListError> {
-    let bytes = text_input::decompress(bytes.into(), FILE_BYTES_MAX).map_err(list_error)?;
+    let bytes = text_input::decompress(bytes.into(), FILE_BYTES_MAX)?;
     let encoding = publishers_encoding(&bytes).or(encoding);
-    let text = text_input::decode(bytes, FILE_BYTES_MAX, encoding).map_err(list_error)?;
+    let text = text_input::decode(bytes, FILE_BYTES_MAX, encoding)?;
     if text.contains('\0') {
         return Err(ListError::Encoding(
             "the file contains zero bytes, so it is damaged or is not text".into(),
@@ -40,18 +40,22 @@ fn publishers_encoding(bytes: &[u8]) -> Option<NamedEncoding> {
     })
 }
 
-fn list_error(error: TextError) -> ListError {
-    let message = error.to_string();
-    match error {
-        TextError::TooLarge { .. }
-        | TextError::ExpandsTooFar { .. }
-        | TextError::RowTooLong { .. }
-        | TextError::RowTooWide { .. } => ListError::TooLarge(message),
-        TextError::Stopped(refusal) => refusal.into(),
-        TextError::DamagedGzip(_) => ListError::Damaged(message),
-        TextError::OtherFormat(_) => ListError::UnknownFormat(message),
-        TextError::ZeroBytes | TextError::IsUtf8 { .. } | TextError::Malformed { .. } => {
-            ListError::Encoding(message)
+impl From<TextError> for ListError {
+    fn from(error: TextError) -> Self {
+        let message = error.to_string();
+        match error {
+            TextError::Row {
+                reason: RowProblem::UnclosedQuote { .. },
+                ..
+            }
+            | TextError::DamagedGzip(_)
+            | TextError::Unreadable(_) => Self::Damaged(message),
+            TextError::TooLarge { .. } | TextError::ExpandsTooFar { .. } | TextError::Row { .. } => {
+                Self::TooLarge(message)
+            }
+            TextError::Stopped(refusal) => refusal.into(),
+            TextError::OtherFormat(_) => Self::UnknownFormat(message),
+            TextError::ZeroBytes | TextError::Encoding { .. } => Self::Encoding(message),
         }
     }
 }

@@ -6,7 +6,7 @@ use super::builder::{EntryBuilder, ListBuilder, NameType, parse_kind};
 use super::unread::UnreadColumns;
 use super::us_names;
 use crate::error::{ListError, quoted};
-use crate::input::table::{Row, Table};
+use crate::input::table::{Row, RowErrors, Table};
 use crate::list::{EntryKind, List, Source};
 use crate::{identifier, normalize};
 use std::collections::BTreeSet;

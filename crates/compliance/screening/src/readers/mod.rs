@@ -12,7 +12,7 @@ mod us_names;
 
 use crate::error::{ListError, quoted};
 use crate::input::read_text;
-use crate::input::table::{DELIMITERS, TITLE_ROWS_MAX, Table, rows};
+use crate::input::table::{Row, Table};
 use crate::input::xml::Document;
 use crate::list::List;
 
@@ -84,22 +84,19 @@ fn read_single_file(text: &str, warnings: &mut Vec<String>) -> Result<List, List
         warnings.extend(unread::warning("fields", document.unread_fields().into_iter()));
         return Ok(list);
     }
-    if let Some(table) = Table::find(text, uk::is_header)? {
+    // A publisher's header wins over a row that merely has a cell `name`.
+    let table = Table::find(text, |row: &Row| match uk::is_header(row) || eu::is_header(row) {
+        true => 2,
+        false => usize::from(custom::is_header(row)),
+    })?;
+    if uk::is_header(&table.header) {
         return uk::read_csv(&table, text.ends_with('\n'), warnings);
     }
-    if let Some(table) = Table::find(text, eu::is_header)? {
+    if eu::is_header(&table.header) {
         return eu::read_csv(&table, warnings);
     }
-    if let Some(table) = Table::find(text, custom::is_header)? {
+    if custom::is_header(&table.header) {
         return custom::read_csv(&table, warnings);
-    }
-    for row in DELIMITERS
-        .into_iter()
-        .flat_map(|it| rows(text, it).take(TITLE_ROWS_MAX + 1))
-    {
-        if let Err(error @ (ListError::TooLarge(_) | ListError::Stopped(_))) = row {
-            return Err(error);
-        }
     }
     Err(ListError::UnknownFormat(format!(
         "the file starts with {}, and is not an OFAC, UN, EU or UK list; your own list needs a CSV header with the \

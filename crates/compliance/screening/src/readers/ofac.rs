@@ -4,10 +4,11 @@ use super::builder::{ListBuilder, NameType, parse_kind};
 use super::date::{DateOrder, parse_date};
 use super::unread;
 use crate::error::{ListError, quoted};
-use crate::input::table::{DELIMITERS, Row, first_rows, rows};
+use crate::input::table::{Row, RowErrors, rows};
 use crate::input::xml::{Document, Element};
 use crate::list::{EntryKind, List, Source};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use text_input::csv::Layout;
 
 /// The value of an empty cell.
 const NULL: &str = "-0-";
@@ -155,17 +156,10 @@ pub(super) struct CsvFiles(BTreeMap<Part, CsvFile>);
 impl CsvFiles {
     /// Takes a file's text, or returns `false` if it is not one of OFAC's CSV files.
     pub fn add(&mut self, text: &mut String) -> Result<bool, ListError> {
-        let mut candidates = Vec::new();
-        for delimiter in DELIMITERS {
-            candidates.push((delimiter, first_rows(text, delimiter, 1)?.pop()));
-        }
-        let detected = Part::ALL.into_iter().find_map(|part| {
-            let found = candidates
-                .iter()
-                .find(|(_, row)| row.as_ref().is_some_and(|row| part.starts_with(row)));
-            found.map(|(delimiter, _)| (part, *delimiter))
-        });
-        let Some((part, delimiter)) = detected else {
+        let part_of = |row: &Row| Part::ALL.into_iter().find(|part| part.starts_with(row));
+        let delimiter = Layout::detect(text, |row| usize::from(part_of(row).is_some()))?.delimiter;
+        let first_row = rows(text, delimiter).next().and_then(Result::ok);
+        let Some(part) = first_row.as_ref().and_then(part_of) else {
             return Ok(false);
         };
         let file =
@@ -191,7 +185,7 @@ impl CsvFiles {
             .flat_map(|file| rows(&file.text, file.delimiter))
         {
             let row = row?;
-            if row.cell(0) != END_MARKER {
+            if row.raw_cell(0).trim() != END_MARKER {
                 visit(&row).map_err(|error| row.locate(error).at(part.file_name()))?;
             }
         }
@@ -246,7 +240,7 @@ fn check_file(text: String, delimiter: u8, part: Part) -> Result<CsvFile, ListEr
         if has_end_marker {
             return Err(row.damaged("the file continues after OFAC's end marker"));
         }
-        has_end_marker = row.cell(0) == END_MARKER;
+        has_end_marker = row.raw_cell(0).trim() == END_MARKER;
         if has_end_marker {
             continue;
         }

@@ -6,7 +6,7 @@ use super::builder::{ListBuilder, NameType, parse_kind};
 use super::date::{DateOrder, parse_date};
 use super::unread::UnreadColumns;
 use crate::error::ListError;
-use crate::input::table::{Row, Table};
+use crate::input::table::{Row, RowErrors, Table};
 use crate::input::xml::Document;
 use crate::list::{List, Source};
 

@@ -23,6 +23,7 @@ use reconciliation::{
     Book, Options, Proof, ReadLimits, ReconcileError, Record, Report, StatementError, StatementFile,
 };
 use std::sync::Arc;
+use text_input::NamedEncoding;
 
 /// The smallest, default and largest `window_days`.
 pub(crate) const WINDOW_DAYS: [u32; 3] = [0, 3, 366];
@@ -52,7 +53,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Operation::new(Writer, Permission::CloseBooks, "reconcileStatements", "Match a camt.053, camt.054 or MT940 file with a clearing account. A repeat adds no entry twice.")
             .changes_state().long_running()
             .rest(RestBinding::new("POST", "/v1/reconciliations/{id}/statements").max_body_bytes(reconciliation::UPLOAD_BYTES_MAX)
-                .parameters(&["AccountId", "BankAccount", "WindowDays", "SameSide", "BookingZone", "DryRun"]).error_statuses(&[404, 422]))
+                .parameters(&["AccountId", "BankAccount", "WindowDays", "SameSide", "BookingZone", "DryRun", "Encoding"]).error_statuses(&[404, 422]))
             .handler(import),
         Operation::new(Writer, Permission::CloseBooks, "resolveBreak", "Close a break with a note, or match it with others.")
             .changes_state()
@@ -245,9 +246,17 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     let query = input.uri.query().map(str::to_owned);
     let values = params::parse_query(
         query.as_deref(),
-        &["bank_account", "window_days", "same_side", "time_zone", "dry_run"],
+        &[
+            "bank_account",
+            "window_days",
+            "same_side",
+            "time_zone",
+            "dry_run",
+            "encoding",
+        ],
     )?;
-    let [bank_account, window_days, same_side, zone, dry_run] = params::given(&values);
+    let [bank_account, window_days, same_side, zone, dry_run, encoding] = params::given(&values);
+    let encoding = crate::encoding::parse(encoding)?;
     let file = input.read_large_file(&state, &call).await?;
     let account = state
         .gateway
@@ -296,7 +305,7 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     let packed = Arc::new(node::run_query(move || Ok(pack())).await??);
     loop {
         let (packed, permit) = (packed.clone(), permit.clone());
-        let reading = node::run_query(move || Ok((parse_file(&packed, redacts), permit)));
+        let reading = node::run_query(move || Ok((parse_file(&packed, encoding, redacts), permit)));
         let (parsed, permit) = reading.await?;
         let StatementFile { statements, warnings } = parsed?;
         let import = StatementImport {
@@ -323,8 +332,13 @@ fn invalid_file(error: StatementError) -> ApiError {
     }
 }
 
-fn parse_file(file: &[u8], redacts_card_numbers: bool) -> Result<StatementFile, ApiError> {
-    let parsed = reconciliation::read_statements_from(std::io::Cursor::new(file), ReadLimits::STREAMED);
+fn parse_file(
+    file: &[u8],
+    encoding: Option<NamedEncoding>,
+    redacts_card_numbers: bool,
+) -> Result<StatementFile, ApiError> {
+    let parsed =
+        reconciliation::read_statements_from(std::io::Cursor::new(file), ReadLimits::STREAMED, encoding);
     let mut parsed = parsed.map_err(invalid_file)?;
     // A bank's statement cannot be sent back for correction.
     if redacts_card_numbers {

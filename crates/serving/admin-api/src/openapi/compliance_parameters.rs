@@ -29,7 +29,7 @@ pub(super) fn all() -> Map<String, Value> {
         "SameSide": query("same_side", boolean("Whether a credit on the statement is a credit of the clearing account. By default it is a debit.")),
         "BookingZone": query("time_zone", text("The zone of the booking days. Default: the bank's time zone.")),
         "MatchedTransfer": query("transfer_id", id("List only the match of this transfer.")),
-        "Encoding": query("encoding", text("The encoding of a file without a byte order mark, such as `windows-1250`. Default: UTF-8.")),
+        "Encoding": query("encoding", text("The encoding of a file without a byte order mark, such as `windows-1250`. Default: UTF-8, or for payments in CSV the mapping's `csv.encoding`.")),
         "DryRun": query("dry_run", boolean("Whether to report the outcome without storing it.")),
         "CustomerOwner": parameter("path", "id", id("The `user_data_128` of the customer's accounts.")),
         "VersionOffset": query("offset", int32(0, i32::MAX as u32, "How many versions to skip. A page has 20. Default: 0.")),

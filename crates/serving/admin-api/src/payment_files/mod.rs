@@ -55,12 +55,12 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Operation::new(Reader, Permission::ReadBooks, "planPaymentFile", "Get the outcome that each payment of a file would have, without booking anything.")
             .with_targets(action::TRANSFERS).long_running()
             .rest(RestBinding::new("POST", "/v1/payment-files/plan")
-                .max_body_bytes(payments::UPLOAD_BYTES_MAX).parameters(&["Later", "Confirm"]).error_statuses(&[422]))
+                .max_body_bytes(payments::UPLOAD_BYTES_MAX).parameters(&["Later", "Confirm", "Encoding"]).error_statuses(&[422]))
             .handler(plan),
         Operation::new(Writer, Permission::Post, "uploadPaymentFile", "Pay a pain.001 or CSV file, and store a receipt. Uploading it again pays nothing twice.")
             .with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state().long_running()
             .rest(RestBinding::new("POST", "/v1/payment-files")
-                .max_body_bytes(payments::UPLOAD_BYTES_MAX).parameters(&["Later", "Confirm", "WithStatusReport", "IdempotencyKey"]).error_statuses(&[422]))
+                .max_body_bytes(payments::UPLOAD_BYTES_MAX).parameters(&["Later", "Confirm", "Encoding", "WithStatusReport", "IdempotencyKey"]).error_statuses(&[422]))
             .handler(upload),
         Operation::new(Reader, Permission::ReadBooks, "listPaymentFiles", "List the receipts of uploaded payment files, newest first.")
             .with_targets(action::TRANSFERS).equivalent_to(&action::LOOKUP_TRANSFERS)
@@ -128,7 +128,7 @@ async fn set_mapping(
 async fn read_upload(
     state: &ApiState,
     call: &Call,
-    [later, confirm]: [Option<&str>; 2],
+    [later, confirm, encoding]: [Option<&str>; 3],
     mut input: Input<FileBody>,
 ) -> Result<Upload, ApiError> {
     let file = input.read_file(state, call).await?;
@@ -139,7 +139,8 @@ async fn read_upload(
             "must be 3,5-9@CODE or all@CODE, with the numbers and the code of the file's plan",
         )
     })?;
-    Ok(Upload {
+    let encoding = crate::encoding::parse(encoding)?;
+    let mut upload = Upload {
         options: ImportOptions {
             future_payments: choice("later", later, &FUTURE_PAYMENTS)?,
             confirmations: confirmation.into_iter().collect(),
@@ -151,12 +152,14 @@ async fn read_upload(
         port: GatewayPort::new(state, call),
         call: call.clone(),
         file,
-    })
+    };
+    upload.mapping.encoding = encoding;
+    Ok(upload)
 }
 
 async fn plan(state: ApiState, call: Call, input: Input<FileBody>) -> RestResult<PaymentFileOutcome> {
     let query = input.uri.query().map(str::to_owned);
-    let values = params::parse_query(query.as_deref(), &["later", "confirm"])?;
+    let values = params::parse_query(query.as_deref(), &["later", "confirm", "encoding"])?;
     let upload = read_upload(&state, &call, present(&values), input).await?;
     state
         .plan_workers
@@ -166,11 +169,14 @@ async fn plan(state: ApiState, call: Call, input: Input<FileBody>) -> RestResult
 
 async fn upload(state: ApiState, call: Call, input: Input<FileBody>) -> RestResult<PaymentFileOutcome> {
     let query = input.uri.query().map(str::to_owned);
-    let values = params::parse_query(query.as_deref(), &["later", "confirm", "status_report"])?;
-    let [later, confirm, status_report] = present(&values);
+    let values = params::parse_query(
+        query.as_deref(),
+        &["later", "confirm", "encoding", "status_report"],
+    )?;
+    let [later, confirm, encoding, status_report] = present(&values);
     let with_status_report = flag("status_report", status_report)?;
     let key = idempotency_key(&input.headers)?.map(<[u8]>::to_vec);
-    let mut upload = read_upload(&state, &call, [later, confirm], input).await?;
+    let mut upload = read_upload(&state, &call, [later, confirm, encoding], input).await?;
     if let Some(key) = key {
         let key = state
             .gateway

@@ -196,7 +196,6 @@ reconciliation-closing = Closing balance at the bank
 reconciliation-matches = Matches
 reconciliation-import = Import a statement
 reconciliation-imported = New statements: { $statements }. New matches: { $matches }.
-reconciliation-skipped = Skipped files that are not statements: { $count }.
 reconciliation-file-hint = camt.053 or MT940, up to 8 MiB. Importing a statement twice changes nothing.
 reconciliation-same-side = A credit on the statement is a credit of the clearing account, not a debit
 breaks = Open breaks

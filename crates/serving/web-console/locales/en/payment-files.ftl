@@ -11,6 +11,7 @@ files-later-schedule = Schedule them for their due date
 files-later-book = Pay them now
 files-check = Check the file
 files-encoding = Encoding
+files-encoding-mapped = As in the account mapping
 files-sample = Download a sample for the demo bank
 files-retry-is-safe = Uploading the same file again is safe: nothing is paid twice.
 

@@ -196,7 +196,6 @@ reconciliation-closing = Банктегі соңғы қалдық
 reconciliation-matches = Сәйкестендірілді
 reconciliation-import = Үзінді көшірмені жүктеу
 reconciliation-imported = Жаңа үзінділер: { $statements }. Жаңа сәйкестіктер: { $matches }.
-reconciliation-skipped = Үзінді көшірме болмағандықтан өткізілген файлдар: { $count }.
 reconciliation-file-hint = camt.053 немесе MT940, 8 МиБ-қа дейін. Үзіндіні қайта жүктеу ештеңені өзгертпейді.
 reconciliation-same-side = Үзіндідегі кредит — клирингтік шоттың дебеті емес, кредиті
 breaks = Ашық алшақтықтар

@@ -11,6 +11,7 @@ files-later-schedule = Төлем күніне жоспарлау
 files-later-book = Қазір төлеу
 files-check = Файлды тексеру
 files-encoding = Кодтау
+files-encoding-mapped = Шоттарды сәйкестендірудегідей
 files-sample = Демо-банкке арналған үлгіні жүктеп алу
 files-retry-is-safe = Сол файлды қайта жүктеу қауіпсіз: ештеңе екі рет төленбейді.
 

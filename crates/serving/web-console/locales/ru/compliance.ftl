@@ -196,7 +196,6 @@ reconciliation-closing = Исходящий остаток в банке
 reconciliation-matches = Сопоставлено
 reconciliation-import = Загрузить выписку
 reconciliation-imported = Новых выписок: { $statements }. Новых сопоставлений: { $matches }.
-reconciliation-skipped = Пропущено файлов, не являющихся выписками: { $count }.
 reconciliation-file-hint = camt.053 или MT940, до 8 МиБ. Повторная загрузка выписки ничего не меняет.
 reconciliation-same-side = Кредит в выписке — это кредит клирингового счёта, а не дебет
 breaks = Открытые расхождения

@@ -11,6 +11,7 @@ files-later-schedule = Запланировать на дату платежа
 files-later-book = Оплатить сейчас
 files-check = Проверить файл
 files-encoding = Кодировка
+files-encoding-mapped = Как в сопоставлении счетов
 files-sample = Скачать пример для демо-банка
 files-retry-is-safe = Повторная загрузка того же файла безопасна: ничего не будет оплачено дважды.
 

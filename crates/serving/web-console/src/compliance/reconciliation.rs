@@ -46,26 +46,40 @@ pub(super) async fn import(v: Visitor, request: Request) -> PageResult {
         let account = find_account(&v, form.get("account")).await?;
         let (id, options) = (
             account.id,
-            ["bank_account", "same_side"].map(|name| (name, form.get(name))),
+            ["bank_account", "same_side", "encoding"].map(|name| (name, form.get(name))),
         );
         let response = upload
             .send(&v, &url(&format!("{API}/{id}/statements"), &options))
             .await?;
-        let report: Report = parse_outcome(response)?;
-        let statements = report.statements_imported;
-        let matches = report.matched_by_reference + report.matched_by_batch + report.matched_by_amount;
-        let skipped = match report.warnings.len() {
-            0 => String::new(),
-            count => format!("&skipped={count}"),
-        };
-        Ok::<_, Problem>(format!(
-            "{PATH}/{id}?statements={statements}&matched={matches}{skipped}"
-        ))
+        Ok::<_, Problem>((id, parse_outcome::<Report>(response)?))
     };
-    finish(&v, imported.await, async |notice| {
-        overview(&v, form, notice).await
-    })
-    .await
+    let location = match imported.await {
+        Ok((id, report)) => {
+            let statements = report.statements_imported;
+            let matches = report.matched_by_reference + report.matched_by_batch + report.matched_by_amount;
+            // A warning may show names, which must stay out of the address.
+            if !report.warnings.is_empty() {
+                let notice = html! {
+                    (imported_notice(&v, statements, matches))
+                    @for warning in &report.warnings { (ui::notice(Tone::Warn, html! { span lang="en" { (warning) } })) }
+                };
+                return page(&v, &id.to_string(), &Params::default(), notice).await;
+            }
+            Ok(format!("{PATH}/{id}?statements={statements}&matched={matches}"))
+        }
+        Err(problem) => Err(problem),
+    };
+    finish(&v, location, async |notice| overview(&v, form, notice).await).await
+}
+
+fn imported_notice(v: &Visitor, statements: usize, matches: usize) -> Markup {
+    let text = t!(
+        v,
+        "reconciliation-imported",
+        statements = v.count(statements),
+        matches = v.count(matches)
+    );
+    ui::notice(Tone::Neutral, text)
 }
 
 async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
@@ -96,6 +110,7 @@ async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     let upload = html! {
         div.columns {
             (Field::new("file", t!(v, "files-file"), "").kind("file").hint(t!(v, "reconciliation-file-hint")).required())
+            (multipart::encoding_field(v))
             (account.hint(t!(v, "compliance-account-hint")).required())
             (bank.hint(t!(v, "reconciliation-bank-account-hint")))
         }
@@ -122,23 +137,9 @@ fn bank_account(book: &ClearingAccount) -> String {
 }
 
 pub(super) async fn show(v: Visitor, Path(id): Path<String>, query: Params) -> PageResult {
-    let notice = match ["statements", "matched"].map(|name| query.get(name).parse::<u64>().ok()) {
-        [Some(statements), Some(matches)] => ui::notice(
-            Tone::Neutral,
-            t!(
-                v,
-                "reconciliation-imported",
-                statements = v.count(statements),
-                matches = v.count(matches)
-            ),
-        ),
+    let notice = match ["statements", "matched"].map(|name| query.get(name).parse::<usize>().ok()) {
+        [Some(statements), Some(matches)] => imported_notice(&v, statements, matches),
         _ => html! {},
-    };
-    let notice = html! {
-        (notice)
-        @if let Ok(count) = query.get("skipped").parse::<u64>() {
-            (ui::notice(Tone::Warn, t!(v, "reconciliation-skipped", count = v.count(count))))
-        }
     };
     page(&v, &id, &query, notice).await
 }

@@ -34,7 +34,11 @@ async fn send(v: &Visitor, form: &Upload, path: &str) -> Result<Value, Problem> 
         v,
         &url(
             path,
-            &[("later", form.fields.get("later")), ("confirm", &confirm)],
+            &[
+                ("later", form.fields.get("later")),
+                ("confirm", &confirm),
+                ("encoding", form.fields.get("encoding")),
+            ],
         ),
     )
     .await
@@ -44,9 +48,12 @@ async fn send(v: &Visitor, form: &Upload, path: &str) -> Result<Value, Problem> 
 pub(super) fn form(v: &Visitor) -> Markup {
     let choices =
         ["refuse", "wait", "schedule", "book"].map(|name| (name, t!(v, &format!("files-later-{name}"))));
+    let as_mapped = t!(v, "files-encoding-mapped");
+    let encodings = [("", as_mapped.as_str()), ("utf-8", "UTF-8")];
     let fields = html! {
         div.columns {
             (Field::new("file", t!(v, "files-file"), "").kind("file").hint(t!(v, "files-file-hint")).required())
+            (multipart::encoding_field_with(v, &encodings))
             (Field::new("later", t!(v, "files-later"), "refuse").options(choices))
         }
         p.actions {

@@ -223,18 +223,14 @@ async fn import_list(v: Visitor, request: Request) -> PageResult {
     require_permission(&v)?;
     let upload = Upload::read(request).await?;
     let result = async {
-        upload
-            .send(
-                &v,
-                &crate::params::url(
-                    "/v1/screening/lists",
-                    &[("encoding", upload.fields.get("encoding"))],
-                ),
-            )
-            .await?;
+        let encoding = upload.fields.get("encoding");
+        let target = crate::params::url("/v1/screening/lists", &[("encoding", encoding)]);
+        let imported = upload.send(&v, &target).await?;
         let mut fields = v.get_as::<ScreeningStatus>("/v1/screening").await?.fields;
         fields.extend(REMITTANCE_FIELDS.map(str::to_owned));
-        v.put("/v1/screening", &json!({ "fields": fields })).await
+        let changed = v.put("/v1/screening", &json!({ "fields": fields })).await;
+        // The import's warnings show the names as the encoding has spelled them.
+        changed.map(|changed| if encoding.is_empty() { changed } else { imported })
     }
     .await;
     finish(&v, "sanctions", &upload.fields, result).await

@@ -1,7 +1,6 @@
 //! Detects CSV rows that are not payments: totals, which are verified, and remarks. Skipped rows are
 //! reported.
 
-use super::cells::parse_signed_amount;
 use super::table::CsvRow;
 use super::totals::{SignedAmount, Totals};
 use payment_model::{Issue, Mapping};
@@ -132,7 +131,7 @@ impl SkippedRows {
             None => {
                 // A row without an amount adds nothing to a spreadsheet's sum either.
                 let amount = row.get("amount").map_or(Ok(SignedAmount::default()), |text| {
-                    parse_signed_amount(text, &currency, mapping.csv_options())
+                    row.amounts.parse_signed(text, &currency)
                 });
                 self.totals.add_row(row.line, &currency, amount.ok());
                 self.last_currency = currency;
@@ -157,7 +156,7 @@ impl SkippedRows {
         let parse_amount = |text: &str| {
             codes
                 .clone()
-                .find_map(|code| parse_signed_amount(text, code, mapping.csv_options()).ok())
+                .find_map(|code| row.amounts.parse_signed(text, code).ok())
         };
         let find_in_other_cells = || {
             let after_label = total_label(row)?

@@ -1,34 +1,43 @@
-//! Reads a CSV table with a header row: locates the header, detects the delimiter, identifies the columns,
-//! and flags cells outside any column.
-//!
-//! This module must not depend on what the columns mean.
+//! Reads a CSV table that moves money: every column must be known or ignored, every cell must be in a column, and all rows
+//! must write amounts and dates in one way.
 
-use super::records::{Record, RecordReader};
+use super::cells::AmountFormat;
 use crate::readers::reading;
 use crate::readers::verified_file::HEAD_BYTES;
-use bank_files::text::{TextEncoding, TextReader, Utf8Check};
 use payment_model::mapping::CsvOptions;
 use payment_model::{Issue, LocatedError, PaymentsError, Reason};
+use text_input::cells::{Convention, DateOrder, DecimalMark};
+use text_input::csv::{Layout, Record, Rows};
+use text_input::{NamedEncoding, RowProblem, TextError, TextReader};
 
-/// Candidate delimiters. The first one wins a tie.
-const DELIMITERS: &[char] = &[',', ';', '\t', '|'];
-
-/// The last line on which the header may appear. Title rows may precede it.
-const HEADER_LINE_MAX: u64 = 50;
+const AMOUNT_COLUMNS: [&str; 3] = ["amount", "debit", "credit"];
+const DATE_COLUMNS: [&str; 2] = ["execution_date", "date"];
 
 /// Limits on the number and length of the unknown column names in an error message.
 const REPORTED_NAMES_MAX: usize = 5;
 const REPORTED_NAME_CHARS_MAX: usize = 40;
 
+/// The columns of one kind of file.
+#[derive(Clone, Copy)]
+pub(crate) struct Schema<'a> {
+    pub(crate) options: &'a CsvOptions,
+    pub(crate) columns: &'static [&'static str],
+    /// This many of the first columns must be present.
+    pub(crate) required_count: usize,
+}
+
 /// A table of known columns.
 pub(crate) struct Table<'a> {
-    records: RecordReader<'a>,
+    rows: Rows<TextReader<'a>>,
     columns: Vec<Column>,
     /// The name and position of each known column.
     positions: Vec<(&'static str, usize)>,
-    headings: Vec<String>,
     /// The rows above the header that have not been returned yet.
     title_rows: std::vec::IntoIter<Record>,
+    amounts: AmountFormat,
+    /// What the rows have shown. Each is `None` if the mapping decides.
+    decimal_mark: Option<Convention<DecimalMark>>,
+    date_order: Option<Convention<DateOrder>>,
 }
 
 /// How a column is treated.
@@ -45,6 +54,7 @@ pub(crate) struct CsvRow<'t> {
     columns: &'t [Column],
     positions: &'t [(&'static str, usize)],
     record: Record,
+    pub(crate) amounts: AmountFormat,
     /// The line number, from 1.
     pub(crate) line: u64,
     /// Bytes of the file read so far.
@@ -55,135 +65,143 @@ pub(crate) struct CsvRow<'t> {
     pub(crate) is_title: bool,
 }
 
-/// The header's line number and the delimiter.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Layout {
-    delimiter: char,
-    line: u64,
-}
-
 impl<'a> Table<'a> {
-    /// Opens a table that is held in memory.
+    /// Opens a table that is held in memory, with the decimal mark that it shows.
     pub(crate) fn from_bytes(
         bytes: &'a [u8],
-        options: &CsvOptions,
-        known_columns: &'static [&'static str],
-        required_count: usize,
+        named: Option<NamedEncoding>,
+        schema: Schema<'_>,
     ) -> Result<Self, PaymentsError> {
-        let mut check = Utf8Check::default();
-        check.add(bytes);
-        let encoding = TextEncoding::detect_for_csv(bytes, check.is_utf8(), options.encoding.as_deref())?;
         let head = &bytes[..bytes.len().min(HEAD_BYTES)];
-        reading::sniff_text(head, check.is_utf8(), options)?;
-        let head = encoding.decode_lossy(head);
-        Self::open(
-            TextReader::new(bytes, encoding),
-            &head,
-            options,
-            known_columns,
-            required_count,
-        )
+        reading::sniff_text(head, named)?;
+        let encoding = NamedEncoding::choose(head, named)?;
+        let layout = schema.detect_layout(&encoding.preview(head))?;
+        let open = || Self::open(TextReader::new(bytes, encoding), layout, schema);
+        let mark = open()?.find_decimal_mark()?;
+        Ok(open()?.with_decimal_mark(mark))
     }
 
-    /// Locates and validates the header. `head` is the start of the file. The first `required_count` of
-    /// `known_columns` must be present.
-    pub(crate) fn open(
+    /// Reads and validates the header.
+    pub(super) fn open(
         text: TextReader<'a>,
-        head: &str,
-        options: &CsvOptions,
-        known_columns: &'static [&'static str],
-        required_count: usize,
+        layout: Layout,
+        schema: Schema<'_>,
     ) -> Result<Self, PaymentsError> {
-        let layout = detect_layout(head, options, known_columns);
-        let mut records = RecordReader::new(text, layout.delimiter);
-        let mut title_rows = Vec::new();
-        let headings = loop {
-            budget::checkpoint()?;
-            match records.next()? {
-                Some(record) if record.is_blank() => {}
-                Some(record) if record.line >= layout.line => break record,
-                Some(record) => title_rows.push(record),
-                None => break Record::default(),
-            }
-        };
-        let columns = identify_columns(&headings, options, known_columns, required_count)?;
+        let text_input::csv::Table { titles, header, rows } = text_input::csv::Table::open(text, layout)?;
+        let columns = identify_columns(&header, schema)?;
         // A data row above the header would otherwise be skipped silently.
+        let required = &schema.columns[..schema.required_count];
         let is_data_row = |record: &&Record| {
-            let cells = columns.iter().zip(&record.cells);
-            let filled = cells.filter(|(column, cell)| {
-                matches!(column, Column::Known(name) if known_columns[..required_count].contains(name))
-                    && !cell.is_empty()
-            });
-            filled.count() == required_count
+            let cells = columns.iter().zip(record.cells());
+            let filled = cells.filter(|(column, cell)| required.contains(&column.name()) && !cell.is_empty());
+            filled.count() == required.len()
         };
-        if let Some(row) = title_rows.iter().find(is_data_row) {
+        if let Some(row) = titles.iter().find(is_data_row) {
             let text = format!(
                 "found a data row above the header, which is on line {}",
-                headings.line
+                header.line
             );
             return Err(csv_error(row.line, "", &text));
         }
+        let options = schema.options;
         let names = columns.iter().map(Column::name).zip(0..);
         Ok(Self {
-            records,
+            rows,
             positions: names.filter(|(name, _)| !name.is_empty()).collect(),
             columns,
-            headings: headings.cells,
-            title_rows: title_rows.into_iter(),
+            title_rows: titles.into_iter(),
+            amounts: AmountFormat {
+                mark: options.decimal_mark.unwrap_or_default(),
+                thousands_separator: options.thousands_separator,
+            },
+            decimal_mark: options.decimal_mark.is_none().then(Convention::default),
+            date_order: options.date_order.is_none().then(Convention::default),
         })
+    }
+
+    /// The mapping's decimal mark, or else that of the first amount that shows one, or else a point. It also applies to the
+    /// rows above that amount, so the table must be opened again.
+    pub(super) fn find_decimal_mark(mut self) -> Result<DecimalMark, PaymentsError> {
+        while let Some(convention) = self.decimal_mark {
+            if let Some(mark) = convention.get() {
+                return Ok(mark);
+            }
+            if self.next()?.is_none() {
+                break;
+            }
+        }
+        Ok(self.amounts.mark)
+    }
+
+    pub(super) fn with_decimal_mark(mut self, mark: DecimalMark) -> Self {
+        self.amounts.mark = mark;
+        self
     }
 
     /// Returns the next row. Title rows come first; blank rows are skipped.
     pub(crate) fn next(&mut self) -> Result<Option<CsvRow<'_>>, PaymentsError> {
-        if let Some(record) = self.title_rows.next() {
-            let (line, bytes_read) = (record.line, record.bytes_read);
-            return Ok(Some(CsvRow {
-                columns: &self.columns,
-                positions: &self.positions,
+        let title = self.title_rows.next();
+        let is_title = title.is_some();
+        let record = match title.map(Ok).or_else(|| self.rows.next()) {
+            None => return Ok(None),
+            Some(Ok(record)) => record,
+            Some(Err(TextError::Row {
                 line,
-                bytes_read,
-                record,
-                error: None,
-                is_title: true,
-            }));
-        }
-        let record = loop {
-            budget::checkpoint()?;
-            match self.records.next()? {
-                None => return Ok(None),
-                // Concatenated files repeat the header.
-                Some(record) if record.is_blank() || record.cells == self.headings => {}
-                Some(record) => break record,
+                reason: reason @ RowProblem::UnclosedQuote { column },
+            })) => {
+                let name = self.columns.get(column).map_or("", Column::name);
+                return Err(csv_error(line, name, &reason.to_string()));
             }
+            Some(Err(error)) => return Err(error.into()),
         };
-        if let Some(cell) = record.runaway_cell {
-            let column = self.columns.get(cell).map_or("", Column::name);
-            let text = "the cell appears to contain other rows; check for a missing closing quote";
-            return Err(csv_error(record.line, column, text));
+        let error = if is_title {
+            None
+        } else {
+            self.stray_cell_error(&record)
+        };
+        if !is_title && error.is_none() {
+            self.check_conventions(&record)?;
         }
-        let error = self.stray_cell_error(&record);
         Ok(Some(CsvRow {
             columns: &self.columns,
             positions: &self.positions,
+            amounts: self.amounts,
             line: record.line,
-            bytes_read: record.bytes_read,
+            bytes_read: self.rows.source().bytes_read(),
             record,
             error,
-            is_title: false,
+            is_title,
         }))
+    }
+
+    fn check_conventions(&mut self, record: &Record) -> Result<(), PaymentsError> {
+        for &(name, index) in &self.positions {
+            let cell = record.cell(index);
+            let observed = match (&mut self.decimal_mark, &mut self.date_order) {
+                (Some(mark), _) if AMOUNT_COLUMNS.contains(&name) => {
+                    mark.observe(record.line, DecimalMark::shown_by(cell))
+                }
+                (_, Some(order)) if DATE_COLUMNS.contains(&name) => {
+                    order.observe(record.line, DateOrder::shown_by(cell))
+                }
+                _ => continue,
+            };
+            observed.map_err(|reason| csv_error(record.line, name, &format!("{cell:?} {reason}")))?;
+        }
+        Ok(())
     }
 
     /// Reports text outside any column. It may belong to the previous cell, in which case all later cells are
     /// shifted.
     fn stray_cell_error(&self, record: &Record) -> Option<String> {
-        let index = record.cells.iter().enumerate().position(|(index, cell)| {
+        let index = record.cells().enumerate().position(|(index, cell)| {
             let is_named = self
                 .columns
                 .get(index)
                 .is_some_and(|column| *column != Column::Unnamed);
             !is_named && !cell.is_empty()
         })?;
-        let text = &record.cells[index];
+        let text = record.cell(index);
         let column_count = self.columns.len();
         Some(format!(
             "the row has {text:?} in cell {}, which has no header (there are {column_count} columns); put \
@@ -202,16 +220,26 @@ impl Column {
     }
 }
 
-fn identify_columns(
-    headings: &Record,
-    options: &CsvOptions,
-    known_columns: &'static [&'static str],
-    required_count: usize,
-) -> Result<Vec<Column>, PaymentsError> {
-    let line = headings.line.max(1);
-    let mut columns = Vec::with_capacity(headings.cells.len());
+impl Schema<'_> {
+    /// Picks the row and the delimiter that yield the most known column names. `head` is the start of the file.
+    pub(super) fn detect_layout(self, head: &str) -> Result<Layout, PaymentsError> {
+        let is_known = |cell: &&str| self.columns.contains(&self.options.resolve_column(cell).as_str());
+        Ok(Layout::detect(head, |record| {
+            record.cells().filter(is_known).count()
+        })?)
+    }
+}
+
+fn identify_columns(header: &Record, schema: Schema<'_>) -> Result<Vec<Column>, PaymentsError> {
+    let Schema {
+        options,
+        columns: known_columns,
+        required_count,
+    } = schema;
+    let line = header.line.max(1);
+    let mut columns = Vec::with_capacity(header.width());
     let mut unknown = Vec::new();
-    for heading in &headings.cells {
+    for heading in header.cells() {
         let name = options.resolve_column(heading);
         let column = match known_columns.iter().find(|known| **known == name) {
             Some(known) => Column::Known(known),
@@ -256,64 +284,11 @@ fn identify_columns(
     Ok(columns)
 }
 
-/// Picks the line and delimiter that yield the most known column names. Falls back to the first non-blank
-/// line.
-fn detect_layout(head: &str, options: &CsvOptions, known_columns: &[&str]) -> Layout {
-    let declared = declared_delimiter(head);
-    let mut best: Option<(usize, Layout)> = None;
-    for delimiter in DELIMITERS.iter().copied().chain(declared) {
-        if declared.is_some_and(|declared| declared != delimiter) {
-            continue;
-        }
-        let Ok(encoding) = TextEncoding::detect_for_csv(b"", true, None) else {
-            continue;
-        };
-        let mut records = RecordReader::new(TextReader::new(head.as_bytes(), encoding), delimiter);
-        // `head` may end inside a cell. The complete records are enough.
-        while let Ok(Some(record)) = records.next() {
-            if record.line > HEADER_LINE_MAX {
-                break;
-            }
-            if record.is_blank() || (record.line == 1 && declared.is_some()) {
-                continue;
-            }
-            let is_known = |cell: &&String| known_columns.contains(&options.resolve_column(cell).as_str());
-            let known_count = record.cells.iter().filter(is_known).count();
-            let line = record.line;
-            if best.is_none_or(|(most, _)| known_count > most) {
-                best = Some((known_count, Layout { delimiter, line }));
-            }
-        }
-    }
-    best.map_or(
-        Layout {
-            delimiter: ',',
-            line: 1,
-        },
-        |(_, layout)| layout,
-    )
-}
-
-/// Returns the delimiter declared by a first line such as `sep=;`, a spreadsheet convention.
-fn declared_delimiter(head: &str) -> Option<char> {
-    let line = head
-        .lines()
-        .next()?
-        .trim_matches(|c: char| c == '"' || c == ' ' || c == '\u{feff}');
-    let name = line.get(..4).filter(|name| name.eq_ignore_ascii_case("sep="))?;
-    let delimiter = line[name.len()..].chars().next().unwrap_or('\t');
-    (delimiter.is_ascii() && !delimiter.is_ascii_alphanumeric()).then_some(delimiter)
-}
-
 impl CsvRow<'_> {
     /// Returns the cell in `column`, or `None` if it is empty or absent.
     pub(crate) fn get(&self, column: &str) -> Option<&str> {
         let &(_, index) = self.positions.iter().find(|(name, _)| *name == column)?;
-        self.record
-            .cells
-            .get(index)
-            .map(String::as_str)
-            .filter(|cell| !cell.is_empty())
+        Some(self.record.cell(index)).filter(|cell| !cell.is_empty())
     }
 
     /// Like [`Self::get`], with line breaks replaced by spaces.
@@ -323,10 +298,10 @@ impl CsvRow<'_> {
 
     /// Returns the non-empty cells with their column names. The name is empty for columns that are not read.
     pub(crate) fn non_empty_cells(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let cells = self.record.cells.iter().enumerate();
+        let cells = self.record.cells().enumerate();
         cells
             .filter(|(_, cell)| !cell.is_empty())
-            .map(|(at, cell)| (self.columns.get(at).map_or("", Column::name), cell.as_str()))
+            .map(|(at, cell)| (self.columns.get(at).map_or("", Column::name), cell))
     }
 
     /// Creates an issue located at this row.

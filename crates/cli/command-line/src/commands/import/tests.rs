@@ -115,6 +115,7 @@ fn write_inputs(files: &[(&str, String)]) -> (tempfile::TempDir, ImportArgs) {
         },
         mapping: PathBuf::new(),
         opening: None,
+        text: PaymentEncodingArgs { encoding: None },
         later: FuturePayments::Refuse,
         dry_run: false,
         confirm: Vec::new(),

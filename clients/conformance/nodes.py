@@ -146,19 +146,19 @@ class SecuredNode(Node):
         return self.directory / "tls/authorities.pem"
 
     def start(self) -> None:
-        self._run("pki init")
-        self._run("pki issue bank --role node --address 127.0.0.1 --out tls")
-        self._run("pki issue shop --out shop-tls")
-        self._run("pki init --dir other-pki")
-        self._run("pki issue shop --dir other-pki --out other-tls")
+        self._run("cluster pki init")
+        self._run("cluster pki issue bank --role node --address 127.0.0.1 --out tls")
+        self._run("cluster pki issue shop --out shop-tls")
+        self._run("cluster pki init --dir other-pki")
+        self._run("cluster pki issue shop --dir other-pki --out other-tls")
         (self.directory / "node.toml").write_text(TLS_CONFIGURATION)
         (self.directory / "policies.cedar").write_text(POLICY)
         self._serve("--config", "node.toml")
         self._environment |= {"SHANRAQ_CA_FILE": str(self.ca_file), "SHANRAQ_KEY_FILE": "administrator.key"}
         self._run("access init --key-file data/keys")
-        self._run("user add shop --service-account --role accountant")
-        self._run("policy apply policies.cedar")
-        self.key = self._run("key add shop").strip()
+        self._run("access user add shop --service-account --role accountant")
+        self._run("access policy apply policies.cedar")
+        self.key = self._run("access key add shop").strip()
         self.write_key_file(self.key)
 
     @property
@@ -179,7 +179,7 @@ class ShardedNode(Node):
 
     def start(self) -> None:
         self._serve()
-        self._run("shard add 1 --weight 3")
+        self._run("cluster shard add 1 --weight 3")
 
 
 class ScreeningNode(Node):

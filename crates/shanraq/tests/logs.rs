@@ -212,7 +212,7 @@ fn every_line_reaches_the_store_exactly_once_despite_store_and_shipper_failures(
     let rsyslog = Rsyslog::start(&shipper_config);
     wait_until("the store gets a request", || store.lock().unwrap().rejected > 0);
     wait_until("the shipper has logged the rejection", || {
-        let logged = host.run(&["logs", "--dir", ".", "--service", "shipper"]);
+        let logged = host.run(&["monitor", "logs", "--dir", ".", "--service", "shipper"]);
         String::from_utf8_lossy(&logged.stdout).contains("LOG-0001")
     });
     drop(rsyslog);
@@ -250,7 +250,7 @@ fn every_line_reaches_the_store_exactly_once_despite_store_and_shipper_failures(
     assert!(documents_of("patroni").all(|it| it["log.level"] == "warn" && it["host.name"] == "h1"));
     let text = documents_of("postgres").next().unwrap().to_string();
     assert!(text.contains("23505") && !text.contains("4711"), "{text}");
-    let warnings = host.run_ok(&["logs", "--dir", ".", "--service", "shipper", "--level", "warn"]);
+    let warnings = host.run_ok(&["monitor", "logs", "--dir", ".", "--service", "shipper", "--level", "warn"]);
     assert!(
         warnings.contains("LOG-0001") && warnings.contains("LOG-0002"),
         "{warnings}"
@@ -264,7 +264,7 @@ fn logs_of_all_services_are_merged_by_time_and_filtered() {
     host.append_log("node.log", &node_lines(0..300));
     host.append_log("patroni.log", "2026-12-22 07:54:01,500 WARNING: slow \u{1b}[2J\n");
     let read = |args: &[&str]| {
-        let base_args = ["logs", "--dir", ".", "--since", "2026-12-22T07:54:01Z"];
+        let base_args = ["monitor", "logs", "--dir", ".", "--since", "2026-12-22T07:54:01Z"];
         host.run_ok(&[&base_args[..], args].concat())
     };
     let all = read(&[]);
@@ -286,7 +286,7 @@ fn logs_of_all_services_are_merged_by_time_and_filtered() {
         (["--level", "loud"], "--level"),
         (["--trace", "7"], "--trace"),
     ] {
-        let output = host.run(&[&["logs", "--dir", "."], &invalid_args[..]].concat());
+        let output = host.run(&[&["monitor", "logs", "--dir", "."], &invalid_args[..]].concat());
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(
             !output.status.success() && stderr.contains(flag),

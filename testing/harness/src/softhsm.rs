@@ -51,7 +51,7 @@ impl SoftHsm {
         self.0.path().join("pin")
     }
 
-    /// The options of `shanraq keys rewrap` that select this token, separated by spaces.
+    /// The options of `shanraq node keys rewrap` that select this token, separated by spaces.
     pub fn rewrap_options(&self) -> String {
         format!(
             "--to pkcs11 --pkcs11-module {MODULE} --pkcs11-token bank --pkcs11-key ledger --pkcs11-pin-file {}",

@@ -101,7 +101,7 @@ impl Vault {
             .to_owned()
     }
 
-    /// The options of `shanraq keys rewrap` that select this server, separated by spaces.
+    /// The options of `shanraq node keys rewrap` that select this server, separated by spaces.
     pub fn rewrap_options(&self) -> String {
         format!(
             "--to vault --vault-address https://{} --vault-key ledger --vault-token-file {} --vault-ca-file {}",

@@ -16,7 +16,7 @@ use tooling::binary;
 use tooling::machine::Machine;
 use tooling::process::{capture, format_command};
 
-/// A `shanraq bench` workload that creates the same transfers as the peer.
+/// A `shanraq tools bench` workload that creates the same transfers as the peer.
 struct Workload {
     name: &'static str,
     /// The description shown in the results.
@@ -311,7 +311,7 @@ fn run_shanraq(
 ) -> Result<WorkloadResult> {
     let mut bench = binary::isolated(binary);
     bench
-        .args(["bench", "--json", "--workload", workload.name, "--directory"])
+        .args(["tools", "bench", "--json", "--workload", workload.name, "--directory"])
         .arg(folder);
     let transfers = options.transfers * workload.multiplier;
     bench

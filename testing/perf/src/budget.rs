@@ -22,7 +22,7 @@ struct Budgets {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Budget {
-    /// A workload of `shanraq bench`.
+    /// A workload of `shanraq tools bench`.
     workload: String,
     /// A field of the workload's report. Dots select nested fields.
     figure: String,
@@ -187,7 +187,7 @@ pub fn run(only: &[String], folder: &Path, seed: u64, json: bool) -> Result<()> 
 fn measure(binary: &Path, workload: &str, folder: &Path, seed: u64) -> Result<Value> {
     let mut bench = binary::isolated(binary);
     bench
-        .args(["bench", "--json", "--workload", workload, "--directory"])
+        .args(["tools", "bench", "--json", "--workload", workload, "--directory"])
         .arg(folder)
         .arg(format!("--seed={seed}"));
     let output = capture(&mut bench)?;

@@ -26,7 +26,7 @@ const SERIES_MAX: u32 = 4;
 /// One load, and the figures of its report that are compared. Only throughput can fail the comparison.
 struct Scenario {
     name: &'static str,
-    /// For `shanraq bench`.
+    /// For `shanraq tools bench`.
     arguments: &'static str,
     figures: &'static [&'static str],
     is_default: bool,
@@ -189,7 +189,7 @@ fn run_workload(scenario: &Scenario, current: &Path, server: &Path, folder: &Pat
         current
     });
     bench
-        .args(["bench", "--json"])
+        .args(["tools", "bench", "--json"])
         .args(scenario.arguments.split(' '));
     bench.arg("--directory").arg(folder);
     if scenario.name != "engine" {

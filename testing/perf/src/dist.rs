@@ -13,7 +13,7 @@ use tooling::process::{self, capture, cargo, target_folder};
 const RAW_PROFILES: &str = "/var/tmp/shanraq-pgo";
 /// The servers of the training runs need a real disk.
 const DATA_DIRECTORY: &str = "/var/tmp";
-/// The arguments of `shanraq bench` for each training run.
+/// The arguments of `shanraq tools bench` for each training run.
 const TRAINING: &[&str] = &[
     "--workload=real-payments --all-controls --accounts=200000 --transfers=600000",
     "--workload=real-payments --all-controls --accounts=10000 --transfers=60000 --variant=remittance",
@@ -96,7 +96,7 @@ fn train(instrumented: &Path, options: &Options) -> Result<()> {
         process::run(
             binary::isolated(instrumented)
                 .env("LLVM_PROFILE_FILE", format!("{RAW_PROFILES}/default_%m.profraw"))
-                .args(["bench", "--json", "--directory", DATA_DIRECTORY])
+                .args(["tools", "bench", "--json", "--directory", DATA_DIRECTORY])
                 .args(arguments.split(' ')),
         )?;
     }

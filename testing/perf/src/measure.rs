@@ -17,9 +17,9 @@ use tooling::process::{format_command, run, target_folder};
 /// The name and `cargo xtask` arguments of each part.
 const PARTS: &[(&str, &[&str])] = &[
     // The in-memory engine alone. If it is slow, the machine is slow and the other results mean little.
-    ("machine", &["bench", "--budget", "--only=engine"]),
-    ("cluster", &["bench", "--cluster", "--operations"]),
-    ("replicated", &["bench", "--replicated"]),
+    ("machine", &["tools", "bench", "--budget", "--only=engine"]),
+    ("cluster", &["tools", "bench", "--cluster", "--operations"]),
+    ("replicated", &["tools", "bench", "--replicated"]),
     (
         "sentinel-off",
         &[
@@ -132,7 +132,7 @@ fn measure_catch_up(cluster: &Cluster) -> Result<Duration> {
     }
     let address = format!("{writer}:7400");
     let bench_args = [
-        "bench",
+        "tools", "bench",
         "--workload=batch",
         "--transfers",
         MISSED_TRANSFERS,

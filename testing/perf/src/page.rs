@@ -38,7 +38,7 @@ pub struct PageOptions {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Plan {
-    /// The arguments of `shanraq bench`, by the name of the report.
+    /// The arguments of `shanraq tools bench`, by the name of the report.
     node: BTreeMap<String, String>,
     /// The same for `cargo xtask bench`.
     xtask: BTreeMap<String, String>,
@@ -153,7 +153,7 @@ impl Runner<'_> {
 
     fn bench(&self, arguments: &str) -> Command {
         let mut command = binary::isolated(&self.binary);
-        command.args(["bench", "--json", "--directory"]).arg(self.folder);
+        command.args(["tools", "bench", "--json", "--directory"]).arg(self.folder);
         command.args(arguments.split(' '));
         if arguments.contains("real-payments") {
             self.add_lists(&mut command);
@@ -166,7 +166,7 @@ impl Runner<'_> {
         if binary::supplied().is_none() {
             command.arg("--binary").arg(&self.binary);
         }
-        command.args(["bench", "--json"]).args(arguments.split(' '));
+        command.args(["tools", "bench", "--json"]).args(arguments.split(' '));
         if arguments.contains("--sustained") {
             self.add_lists(command.arg("--"));
         }

@@ -1,6 +1,6 @@
 //! The peer that Shanraq is compared with: a stored-procedure ledger on PostgreSQL
 //! (`testing/perf/sql/ledger.sql`). This module loads it with `pgbench`, and parses measurements from
-//! pgbench's logs and from the reports of `shanraq bench`.
+//! pgbench's logs and from the reports of `shanraq tools bench`.
 
 use anyhow::{Context, Result, ensure};
 use serde::Serialize;
@@ -173,7 +173,7 @@ fn audit(servers: &Servers, expected: u64) -> Result<()> {
     Ok(())
 }
 
-/// Extracts the results from a `shanraq bench --json` report.
+/// Extracts the results from a `shanraq tools bench --json` report.
 pub fn measurement_from_report(report: &Value) -> Option<Measurement> {
     let number = |name: &str| report[name].as_f64();
     let (transfers, per_second) = (report["transfers"].as_u64()?, number("transfers_per_second")?);

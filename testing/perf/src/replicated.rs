@@ -111,7 +111,7 @@ fn measure(
     let config = configure_journal(binary, folder, &servers)?;
     servers.recycle_wal(RECYCLED_SEGMENTS);
     let mut bench = tooling::binary::isolated(binary);
-    bench.args(["bench", "--json", "--workload", workload, "--directory"]);
+    bench.args(["tools", "bench", "--json", "--workload", workload, "--directory"]);
     bench.arg(folder).arg("--config").arg(&config);
     bench.arg(format!("--seed={}", options.peer_load().seed));
     let output = capture(&mut bench)?;
@@ -136,7 +136,7 @@ fn configure_journal(binary: &Path, folder: &Path, servers: &Servers) -> Result<
     let port = servers.primary.port;
     peer::sql(servers, "create database shanraq")?;
     let mut migrate = tooling::binary::isolated(binary);
-    migrate.args(["journal", "migrate", "--url"]);
+    migrate.args(["node", "journal", "migrate", "--url"]);
     migrate.arg(format!("postgresql://postgres@127.0.0.1:{port}/shanraq"));
     capture(&mut migrate)?;
     peer::sql(servers, "create role bench_writer login in role shanraq_writer")?;

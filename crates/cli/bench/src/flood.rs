@@ -127,21 +127,21 @@ fn endpoint_with_new_key(server: &BenchServer) -> Result<ServerEndpoint> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(args).env("SHANRAQ_KEY_FILE", &key_file);
         command.env("SHANRAQ_ADDRESS", format!("https://{}", endpoint.address));
-        command.envs(server.ca_bundle().map(|file| ("SHANRAQ_AUTHORITIES", file)));
+        command.envs(server.ca_bundle().map(|file| ("SHANRAQ_CA_FILE", file)));
         let output = command.output()?;
         let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "{args:?}: {stderr}");
         Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     };
     run_cli(&[
-        "user",
+        "access", "user",
         "add",
         "flood",
         "--service-account",
         "--role",
         "accountant",
     ])?;
-    let key = run_cli(&["key", "add", "flood"])?;
+    let key = run_cli(&["access", "key", "add", "flood"])?;
     split_access_key(&key).context("`key add` printed an invalid access key")?;
     Ok(ServerEndpoint {
         token: Token::Key(Secret::new(key)),

@@ -76,7 +76,7 @@ struct FloorRun {
 
 async fn measure(args: &BenchArgs, cpu_us_per_transfer: f64) -> Result<FloorRun> {
     let mut server = Command::new(std::env::current_exe()?)
-        .args(["bench", "--workload=open-100k", "--directory"])
+        .args(["tools", "bench", "--workload=open-100k", "--directory"])
         .arg(args.directory.clone().unwrap_or_else(std::env::temp_dir))
         .arg(format!("--serve-floor={cpu_us_per_transfer}"))
         .stdin(Stdio::piped())

@@ -1,4 +1,4 @@
-//! `shanraq bench`: reproducible benchmarks. This module defines the workloads and the report.
+//! `shanraq tools bench`: reproducible benchmarks. This module defines the workloads and the report.
 //!
 //! Unless noted otherwise, a workload drives a real server process over loopback. Every report includes the
 //! machine, the command line and the seed.

@@ -204,7 +204,7 @@ pub fn workload_name(workload: Workload) -> String {
 /// Returns the command line that reproduces this run.
 pub fn command_to_repeat(args: &BenchArgs) -> String {
     let mut command = format!(
-        "shanraq bench --workload {} --seed {}",
+        "shanraq tools bench --workload {} --seed {}",
         workload_name(args.workload),
         args.seed
     );

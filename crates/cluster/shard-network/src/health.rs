@@ -223,7 +223,7 @@ impl LocalShard {
         drop(tokio::task::spawn_blocking(store).await);
     }
 
-    /// Tells `shanraq keys` which key file the other shards of a standalone node have loaded.
+    /// Tells `shanraq node keys` which key file the other shards of a standalone node have loaded.
     pub fn write_shard_key_metrics(&self, exposition: &mut Exposition) {
         let network = self.shards.as_ref().filter(|_| self.members.is_none());
         let Some(nodes) = network.and_then(|it| it.running_nodes()) else {

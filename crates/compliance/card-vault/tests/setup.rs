@@ -74,7 +74,7 @@ fn tokens_survive_a_rotation_and_a_foreign_stale_or_missing_key_file_is_refused(
 
 const WRAP_VARIABLE: &str = "CARD_VAULT_TEST_WRAP";
 
-/// Wraps a key file as `shanraq keys rewrap` does. It needs a process of its own, because SoftHSM is
+/// Wraps a key file as `shanraq node keys rewrap` does. It needs a process of its own, because SoftHSM is
 /// configured through the environment.
 #[test]
 #[ignore = "another test starts it as a child process"]

@@ -2,7 +2,7 @@
 //!
 //! The check keeps its own balances, and adds each row of history to them. A round compares them with the ledger one
 //! range of accounts at a time, so the writer never waits for a view of all accounts. The position is kept in the data
-//! directory. A node without one starts at its newest row, and `shanraq verify` covers the time before.
+//! directory. A node without one starts at its newest row, and `shanraq node verify` covers the time before.
 
 mod checker;
 

@@ -1,4 +1,4 @@
-//! `shanraq logs deliver`: ships lines from rsyslog's queue to the log store, speaking rsyslog's `omprog`
+//! `shanraq monitor logs deliver`: ships lines from rsyslog's queue to the log store, speaking rsyslog's `omprog`
 //! protocol. A line is acknowledged only once the store has accepted or permanently rejected it.
 //!
 //! rsyslog discards the batch that it is retrying when it is stopped. So each batch is also kept in a file until the store has

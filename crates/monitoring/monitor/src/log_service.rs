@@ -1,4 +1,4 @@
-//! `shanraq logs serve`: serves a host's logs to monitoring hosts. On a monitoring host, it also serves the
+//! `shanraq monitor logs serve`: serves a host's logs to monitoring hosts. On a monitoring host, it also serves the
 //! detail pages for alerts, keeps incidents, and may run the planner.
 
 use crate::endpoint::Endpoint;

@@ -1,4 +1,4 @@
-//! `shanraq probe`: a synthetic client that continuously writes to and reads from a ledger, and exports the
+//! `shanraq monitor probe`: a synthetic client that continuously writes to and reads from a ledger, and exports the
 //! results.
 
 use crate::baselines::Baselines;

@@ -1,4 +1,4 @@
-//! `shanraq restore --serve`: serves read-only queries on the ledger at a past point in time. It writes
+//! `shanraq backup restore --serve`: serves read-only queries on the ledger at a past point in time. It writes
 //! nothing but its audit records, which wait in the archive for the ledger's writer.
 
 use crate::journal::with_progress;

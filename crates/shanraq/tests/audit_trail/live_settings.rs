@@ -74,7 +74,7 @@ fn live_settings_wait_for_approval_except_in_an_emergency() {
     let set = |setting: &str, reason: &str| {
         let mut command = shanraq();
         command.args([
-            "cluster", "config", "set", setting, "--why", reason, "--who", "tester",
+            "cluster", "config", "set", setting, "--reason", reason, "--author", "tester",
         ]);
         eprintln!(
             "{:?}",

@@ -57,8 +57,8 @@ fn replace_database(environment: &Environment, servers: &Servers, command: &str)
     let password = servers.password_file().display().to_string();
     let owner = format!("--url {url} --password-file {password}");
     for line in [
-        format!("journal migrate {owner} --partition-heights 16"),
-        format!("journal maintain {owner} --allow-pruning-after 1s"),
+        format!("node journal migrate {owner} --partition-heights 16"),
+        format!("node journal maintain {owner} --allow-pruning-after 1s"),
         format!("{command} --key-file keys --to {url} --to-password-file {password} --durability local"),
     ] {
         run(environment, &line);
@@ -100,7 +100,7 @@ fn a_pruned_bank_agrees_with_the_model_after_a_restore_from_its_second_archive()
             &format!("backup bundle --to {first} --key-file keys"),
         );
         fs::write(environment.path("recovery-key"), recovery_key).unwrap();
-        replace_database(environment, &servers, "migrate --from data");
+        replace_database(environment, &servers, "node migrate --from data");
     });
     bank.pay_with_key();
     bank.pay();
@@ -120,7 +120,7 @@ fn a_pruned_bank_agrees_with_the_model_after_a_restore_from_its_second_archive()
 
     bank.model.restores += 1;
     let restore = format!(
-        "restore --from {second} --key-store key-store --after-transfer {target} --discarded {}",
+        "backup restore --from {second} --key-store key-store --after-transfer {target} --discarded {}",
         bank.list_path().display()
     );
     bank.environment

@@ -148,7 +148,7 @@ fn a_restore_names_what_it_undoes_and_keeps_two_approvers() {
     bank.environment.add_person("successor", "approver");
     bank.admin
         .call("PUT", "/v1/access/actors/approver2", &json!({ "disabled": true }));
-    bank.get_approval_for("shard add 1");
+    bank.get_approval_for("cluster shard add 1");
     bank.hire_teller();
     let user = |bank: &Bank, name: &str| {
         items(&bank.get("/v1/access/actors")["actors"])
@@ -210,7 +210,7 @@ fn a_node_refuses_a_shortened_journal_until_the_loss_is_accepted() {
     });
     bank.model.restores = 1;
     let accept = format!(
-        "journal accept-loss --config node.toml --dir data --yes --discarded {}",
+        "node journal accept-loss --config node.toml --dir data --yes --discarded {}",
         bank.list_path().display()
     );
     bank.environment.while_stopped(|environment| {
@@ -409,7 +409,7 @@ fn replay_onto_reused_ids(edit: fn(&mut Value)) {
 #[ignore = "slow: runs the binary"]
 fn a_list_holds_a_later_shard_and_is_awaited_across_another_restore() {
     let mut bank = Bank::start(1);
-    bank.get_approval_for("shard add 1");
+    bank.get_approval_for("cluster shard add 1");
     let account = harness::environment::add_shards(&bank.admin, 2)[1] + 7;
     bank.create_account(account, &[]);
     bank.book(Payment {
@@ -432,7 +432,7 @@ fn a_list_holds_a_later_shard_and_is_awaited_across_another_restore() {
 #[ignore = "slow: runs the binary"]
 fn a_list_that_lacks_a_later_shard_is_not_reported_as_complete() {
     let mut bank = Bank::start(1);
-    bank.get_approval_for("shard add 1");
+    bank.get_approval_for("cluster shard add 1");
     harness::environment::add_shards(&bank.admin, 2);
     let target = bank.model.marks[0].transfer;
     bank.environment.while_stopped(|environment| {
@@ -451,7 +451,7 @@ fn a_list_that_lacks_a_later_shard_is_not_reported_as_complete() {
         let source = format!("--from file://{} --key-file data/keys", copy.display());
         environment
             .run_offline(&format!(
-                "restore {source} --after-transfer {target} --discarded list"
+                "backup restore {source} --after-transfer {target} --discarded list"
             ))
             .assert_fails(1, &["the list is incomplete", "shard 1"]);
     });

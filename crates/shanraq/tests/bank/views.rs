@@ -106,7 +106,7 @@ fn check_views(bank: &Bank, &Parties { payee, zone, .. }: &Parties) {
     let statement = bank.get(&format!("/v1/accounts/{payee}/statement?format=json"));
     let printed = bank
         .admin
-        .run_ok(&format!("statement {} --format json", IBANS[1]))
+        .run_ok(&format!("account statement {} --format json", IBANS[1]))
         .stdout;
     assert_eq!(
         serde_json::from_str::<Value>(&printed).unwrap()["entries"],

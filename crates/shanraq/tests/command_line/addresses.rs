@@ -23,9 +23,9 @@ fn a_node_listens_on_a_host_name_and_is_found_through_the_environment() {
         .current_dir(dir.path());
     let node = Node::start_with_log(&mut command, &dir.path().join("log"));
     assert!(node.address.starts_with("127.0.0.1:"), "{}", node.address);
-    node.run_ok("trial-balance");
+    node.run_ok("ledger trial-balance");
     let bad_address =
-        CommandOutput::capture(shanraq().arg("trial-balance").env("SHANRAQ_ADDRESS", "nowhere"));
+        CommandOutput::capture(shanraq().args(["ledger", "trial-balance"]).env("SHANRAQ_ADDRESS", "nowhere"));
     bad_address.assert_fails(1, &["\"nowhere\" has no port"]);
 }
 
@@ -55,7 +55,7 @@ fn completion_scripts_list_the_commands() {
         ("zsh", "#compdef shanraq"),
         ("fish", "complete -c shanraq"),
     ] {
-        let output = run(&format!("completion {shell}"));
+        let output = run(&format!("tools completion {shell}"));
         assert!(
             output.stdout.contains(part) && output.stdout.contains("trial-balance"),
             "{shell}: {}",
@@ -63,7 +63,7 @@ fn completion_scripts_list_the_commands() {
         );
     }
     let script = tempfile::NamedTempFile::new().expect("the temporary file is created");
-    std::fs::write(script.path(), run("completion bash").stdout).expect("the script is written");
+    std::fs::write(script.path(), run("tools completion bash").stdout).expect("the script is written");
     let syntax_check = Command::new("bash").arg("-n").arg(script.path()).status();
     assert!(syntax_check.expect("bash runs").success());
 }

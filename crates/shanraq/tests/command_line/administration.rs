@@ -9,8 +9,8 @@ use serde_json::json;
 fn a_login_keeps_the_key_that_it_replaces_and_logout_revokes_the_session() {
     let folder = tempfile::tempdir().unwrap();
     let (node, root) = node_with_authentication(&folder.path().join("data"), folder.path());
-    root.run_ok(&node, "user add vera --role viewer");
-    let invitation = root.run_ok(&node, "user invite vera").stdout;
+    root.run_ok(&node, "access user add vera --role viewer");
+    let invitation = root.run_ok(&node, "access user invite vera").stdout;
     let password = json!({ "password": PASSWORD });
     assert_eq!(
         node.request(invitation.trim(), "POST", "/v1/access/me/login", &password)
@@ -49,8 +49,8 @@ fn disabling_a_user_lists_their_scheduled_transfers_and_cancels_them_on_request(
         "/v1/accounts",
         &json!({ "accounts": accounts }),
     );
-    root.run_ok(&node, "user add shop --service-account --role teller");
-    let shop = root.run_ok(&node, "key add shop").stdout;
+    root.run_ok(&node, "access user add shop --service-account --role teller");
+    let shop = root.run_ok(&node, "access key add shop").stdout;
     for (id, key) in [(71, shop.trim()), (72, &root.key())] {
         let transfer = json!({ "id": id, "debit_account_id": 1, "credit_account_id": 2, "amount": 5, "ledger": 978, "code": 1,
             "not_before": "2099-01-31T09:00:00Z" });
@@ -67,7 +67,7 @@ fn disabling_a_user_lists_their_scheduled_transfers_and_cancels_them_on_request(
         [0, 1].map(|index| response["states"][index]["state"].as_str().unwrap().to_owned())
     };
 
-    let listed = root.run_ok(&node, "user disable shop --json");
+    let listed = root.run_ok(&node, "access user disable shop --json");
     assert!(listed.stderr.contains("--cancel-scheduled"), "{listed:#?}");
     let listed = listed.json()["scheduled"].clone();
     assert_eq!(
@@ -75,7 +75,7 @@ fn disabling_a_user_lists_their_scheduled_transfers_and_cancels_them_on_request(
         (1, &json!("71"))
     );
     assert_eq!(states(), ["scheduled", "scheduled"]);
-    root.run_ok(&node, "user disable shop --cancel-scheduled");
+    root.run_ok(&node, "access user disable shop --cancel-scheduled");
     assert_eq!(states(), ["failed", "scheduled"]);
 }
 
@@ -98,10 +98,10 @@ fn control_characters_in_stored_text_never_reach_the_terminal() {
         assert_eq!(status, 200, "{response}");
     }
     for line in [
-        "user list",
-        "user list --json",
-        "policy show",
-        "policy show --json",
+        "access user list",
+        "access user list --json",
+        "access policy show",
+        "access policy show --json",
     ] {
         let out = root.run_ok(&node, line).stdout;
         assert!(out.contains("title"), "{line}: {out}");
@@ -111,7 +111,7 @@ fn control_characters_in_stored_text_never_reach_the_terminal() {
         );
     }
     assert_eq!(
-        root.run_ok(&node, "policy show --json").json()["policies"],
+        root.run_ok(&node, "access policy show --json").json()["policies"],
         format!("// {HOSTILE}\n")
     );
 }
@@ -121,7 +121,7 @@ fn control_characters_in_stored_text_never_reach_the_terminal() {
 fn each_option_of_an_issuer_works_alone_and_a_group_may_be_an_ldap_name() {
     let folder = tempfile::tempdir().unwrap();
     let (node, root) = node_with_authentication(&folder.path().join("data"), folder.path());
-    let set_command = "issuer set bank --url http://127.0.0.1:1 --client ledger --redirect http://localhost/login/bank/back";
+    let set_command = "access issuer set bank --url http://127.0.0.1:1 --client ledger --redirect http://localhost/login/bank/back";
     for option in [
         "--max-age 60",
         "--second-factor-acr gold",
@@ -130,7 +130,7 @@ fn each_option_of_an_issuer_works_alone_and_a_group_may_be_an_ldap_name() {
     ] {
         root.run_ok(&node, &format!("{set_command} {option}"));
     }
-    let listed = root.run_ok(&node, "issuer list --json").json();
+    let listed = root.run_ok(&node, "access issuer list --json").json();
     assert_eq!(
         listed[0]["role_names"],
         json!({ "CN=Tellers,OU=Groups": "teller" })
@@ -162,8 +162,8 @@ fn a_policy_file_may_have_any_comment_and_an_import_reports_a_policy_denial() {
         std::fs::write(folder.path().join(name), text).unwrap();
     }
     let run = |line| CommandOutput::capture(root.command(&node, line).current_dir(folder.path()));
-    assert_eq!(run("policy apply limit.cedar").code, 0);
-    let imported = run("import --mapping bank.toml pay.csv");
+    assert_eq!(run("access policy apply limit.cedar").code, 0);
+    let imported = run("payment-file import --mapping bank.toml pay.csv");
     assert!(
         imported.code == 1 && imported.stdout.contains("PAY-0014"),
         "{imported:#?}"

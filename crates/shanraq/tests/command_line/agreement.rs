@@ -289,8 +289,8 @@ fn explain_rest_unary_grpc_and_submit_decide_alike() {
         200
     );
     let keys = USERS.map(|name| {
-        root.run_ok(&node, &format!("user add {name} --service-account"));
-        root.run_ok(&node, &format!("key add {name}"))
+        root.run_ok(&node, &format!("access user add {name} --service-account"));
+        root.run_ok(&node, &format!("access key add {name}"))
             .stdout
             .trim()
             .to_owned()
@@ -311,7 +311,7 @@ fn explain_rest_unary_grpc_and_submit_decide_alike() {
                 random.random_range(0..USERS.len()),
                 TestRequest::random(&mut random),
             );
-            let line = format!("policy explain {} {}", USERS[user], request.explain_arguments());
+            let line = format!("access policy explain {} {}", USERS[user], request.explain_arguments());
             let explained = CommandOutput::capture(&mut root.command(&node, &line));
             assert!(matches!(explained.code, 0 | 2), "{explained:#?}");
             let expected = explained.code == 0;

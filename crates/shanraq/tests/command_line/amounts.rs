@@ -55,7 +55,7 @@ fn a_wrong_amount_is_reported_with_its_own_flag_only() {
     for (command, flag) in [
         (format!("{CREATE} --id 9").as_str(), "--amount"),
         ("approval rule set --ledger 978", "--above"),
-        ("limit set --account 1", "--daily-amount"),
+        ("compliance limit set --account 1", "--daily-amount"),
         ("transfer list --ledger 978", "--amount-max"),
     ] {
         let expected = format!("shanraq: {flag}: ledger 978 EUR has 2 decimals");

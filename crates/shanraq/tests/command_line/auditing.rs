@@ -60,7 +60,7 @@ impl Fixture {
     }
 
     fn export(&self, node: &Node, name: &str) {
-        self.run(Some(node), &format!("audit export --json --to {name}"))
+        self.run(Some(node), &format!("audit export --json --out {name}"))
             .json();
     }
 

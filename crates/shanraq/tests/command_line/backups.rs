@@ -93,7 +93,7 @@ impl ArchiveFixture {
     pub fn serve_restored(&self, args: &[&str]) -> Node {
         let mut command = shanraq();
         command.args([
-            "restore",
+            "backup", "restore",
             "--serve",
             "--json",
             "--from",
@@ -140,7 +140,7 @@ impl ArchiveFixture {
 
     pub fn restore(&self, to: &str, args: &[&str]) -> CommandOutput {
         let mut restore = shanraq();
-        restore.args(["restore", "--json", "--from", &self.url(), "--key-file"]);
+        restore.args(["backup", "restore", "--json", "--from", &self.url(), "--key-file"]);
         restore.arg(self.path("keys")).arg("--to").arg(self.path(to));
         CommandOutput::capture(restore.args(args))
     }
@@ -149,7 +149,7 @@ impl ArchiveFixture {
     pub fn verified_balance(&self, directory: &str) -> u64 {
         let verified = CommandOutput::capture(
             shanraq()
-                .args(["verify", "--json", "--dir"])
+                .args(["node", "verify", "--json", "--dir"])
                 .arg(self.path(directory)),
         );
         assert_eq!(verified.json()["ok"], true, "{verified:?}");
@@ -229,12 +229,12 @@ fn two_of_three_key_shares_and_the_archive_are_enough_to_restore() {
     fs::write(settings.join("owner"), "a password").expect("the file is written");
     let mut command = shanraq();
     command.current_dir(fixture.path(".")).args([
-        "backup", "keep", "--json", "--people", "3", "--needed", "2", "--to", "archive",
+        "backup", "keep", "--json", "--shares", "3", "--threshold", "2", "--to", "archive",
     ]);
     command
         .arg("--key-file")
         .arg(&keys)
-        .arg("--with")
+        .arg("--include")
         .arg(fixture.path("settings"));
     let shares = CommandOutput::capture(&mut command).json()["recovery_key"].clone();
     let shares: Vec<&str> = shares
@@ -290,7 +290,7 @@ fn an_impossible_restore_fails_before_anything_is_written() {
     let keys = fixture.path("other/keys");
     let mut restore = shanraq();
     restore
-        .args(["restore", "--from", &fixture.url(), "--key-file"])
+        .args(["backup", "restore", "--from", &fixture.url(), "--key-file"])
         .arg(keys);
     CommandOutput::capture(restore.arg("--to").arg(fixture.path("new")))
         .assert_fails(1, &["--from", "KEY-0004"]);
@@ -382,7 +382,7 @@ fn a_bundle_follows_symbolic_links_and_refuses_broken_ones() {
         CommandOutput::capture(
             command
                 .arg(fixture.path("keys"))
-                .arg("--with")
+                .arg("--include")
                 .arg(fixture.path("site")),
         )
     };
@@ -449,8 +449,8 @@ fn a_key_that_was_revoked_after_the_target_stays_revoked() {
             .env("SHANRAQ_ADDRESS", &node.address);
         CommandOutput::capture(command.env("SHANRAQ_KEY_FILE", fixture.path("key"))).json()
     };
-    as_administrator("user add shop --service-account --role auditor");
-    let [kept, leaked] = [0, 1].map(|_| as_administrator("key add shop"));
+    as_administrator("access user add shop --service-account --role auditor");
+    let [kept, leaked] = [0, 1].map(|_| as_administrator("access key add shop"));
     let (_, status) = node.request(
         kept["key"].as_str().expect("the key is a string"),
         "GET",
@@ -459,7 +459,7 @@ fn a_key_that_was_revoked_after_the_target_stays_revoked() {
     );
     let target_height = status["height"].clone();
     as_administrator(&format!(
-        "key revoke {}",
+        "access key revoke {}",
         leaked["id"].as_str().expect("the id is a string")
     ));
     drop(node);
@@ -480,7 +480,7 @@ fn a_key_that_was_revoked_after_the_target_stays_revoked() {
     assert_eq!(restored[0]["access_changes_kept"], 1);
     CommandOutput::capture(
         shanraq()
-            .args(["verify", "--json", "--dir"])
+            .args(["node", "verify", "--json", "--dir"])
             .arg(fixture.path("new")),
     )
     .json();
@@ -500,8 +500,8 @@ fn a_key_that_was_revoked_after_the_target_stays_revoked() {
     let mut revoke = shanraq();
     revoke
         .args([
-            "key",
-            "end",
+            "access", "key",
+            "revoke",
             "--json",
             kept["id"].as_str().expect("the id is a string"),
         ])

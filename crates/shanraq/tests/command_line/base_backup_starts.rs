@@ -131,7 +131,7 @@ fn a_restore_from_a_base_backup_equals_a_full_replay() {
     let full = fixture.restore("full", &["--full-replay"]).json();
     assert_eq!(fast[0]["hash"], full[0]["hash"]);
     assert!(fixture.path("fast/history/MANIFEST").exists() && !fixture.path("full/history").exists());
-    assert_eq!(ledger.run("verify --dir fast").code, 0);
+    assert_eq!(ledger.run("node verify --dir fast").code, 0);
     assert!(!ledger.start("full").contains(STARTED_FROM_BACKUP));
     assert!(!fixture.path("full/full-replay").exists());
 }
@@ -144,7 +144,7 @@ fn a_drill_continues_from_the_last_verified_backup_and_reports_an_unusable_one()
     fs::write(ledger.fixture.path("node.toml"), config).unwrap();
     let drill = |options: &str| {
         ledger.run(&format!(
-            "drill run --json --config node.toml --dir data{options}"
+            "node drill run --json --config node.toml --dir data{options}"
         ))
     };
     assert!(drill("").json()[0]["continued_from"].is_null());

@@ -37,17 +37,17 @@ fn lists_freezes_breaks_and_periods_survive_a_restore() {
          :61:{day}D0,07NCHGNONREF\n:62F:C{day}EUR99,93\n-\n"
     );
     let import = format!(
-        "reconcile import --account 1 {}",
+        "ledger reconcile import --account 1 {}",
         write(files.path(), "day.sta", &statement)
     );
     let fixture = ArchiveFixture::with_lost_node_after(|node| {
         node.run_ok("ledger describe --ledger 1 --name Main --currency EUR");
         node.run_ok("account create --id 3 --ledger 1 --code 1");
-        node.run_ok(&format!("screening import {list}"));
+        node.run_ok(&format!("compliance screening import {list}"));
         node.run_ok("account freeze 3 --reason order");
-        node.run_ok("limit set --account 1 --daily-amount 5.00");
+        node.run_ok("compliance limit set --account 1 --daily-amount 5.00");
         assert_eq!(node.run(&import).code, 2, "the fee is a break");
-        node.run_ok("period close now --name first --yes");
+        node.run_ok("ledger period close now --name first --yes");
     });
     let earlier = fixture.restore("earlier", &["--test", "--after-transfer", "5"]);
     assert!(
@@ -75,11 +75,11 @@ fn lists_freezes_breaks_and_periods_survive_a_restore() {
         ],
         [1, 0]
     );
-    assert_eq!(node.run("reconcile reset --account 1").code, 1, "it needs --yes");
-    node.run_ok("reconcile reset --account 1 --yes");
+    assert_eq!(node.run("ledger reconcile reset --account 1").code, 1, "it needs --yes");
+    node.run_ok("ledger reconcile reset --account 1 --yes");
     let again: Value = serde_json::from_str(&node.run(&format!("{import} --json")).stdout).unwrap();
     assert_eq!(again[0]["statements_already_imported"], 0);
-    let period = node.run_ok("period show first --json").json();
+    let period = node.run_ok("ledger period show first --json").json();
     assert_eq!(period["ledgers"][0]["totals"]["debits_posted"], "11111");
 }
 
@@ -97,7 +97,7 @@ fn a_scheduled_hit_fails_when_due_and_monitoring_resumes_after_a_kill() {
         "rules.toml",
         "[fan_out]\nmin_counterparties = 3\n",
     );
-    let output = node.run_ok(&format!("aml enable --rules {rules}"));
+    let output = node.run_ok(&format!("compliance aml enable --rules {rules}"));
     assert!(output.stderr.contains("off: structuring, sum."), "{output:?}");
     assert_eq!(
         [pay(&node, 1, 2, "--amount 1"), pay(&node, 2, 3, "--amount 1")],
@@ -116,13 +116,13 @@ fn a_scheduled_hit_fails_when_due_and_monitoring_resumes_after_a_kill() {
         let due = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(delay_s);
         let options = format!(r#"--amount 1 --not-before {due} --metadata {{"payee":"Vantrek,Orlo"}}"#);
         assert_eq!(pay(&node, id, 2, &options), "created");
-        node.run_ok(&format!("screening import {list}"));
+        node.run_ok(&format!("compliance screening import {list}"));
         if jiff::Timestamp::now() < due {
-            let state = || node.run(&format!("transfer state {id}")).stdout;
+            let state = || node.run(&format!("transfer get --state {id}")).stdout;
             eventually(|| state().contains("failed"));
             return assert!(state().contains("compliance"), "{}", state());
         }
-        node.run_ok("screening remove custom");
+        node.run_ok("compliance screening remove custom");
     }
     panic!("no import finished within a minute");
 }
@@ -143,7 +143,7 @@ fn the_offline_forms_print_one_line_per_input() {
     let list = write(files.path(), "list.csv", "name\nOrlo Vantrek\n");
     let names = write(files.path(), "names.txt", "Maria Lindqvist\nОрло Вантрек\n");
     let hits = lines(
-        format!("screening check --list {list} --names {names} --json"),
+        format!("compliance screening check --list {list} --names {names} --json"),
         "hits",
     );
     assert_eq!(
@@ -158,7 +158,7 @@ fn the_offline_forms_print_one_line_per_input() {
         "name1,name2\nAcme Ltd,ACME LIMITED\nAcme Ltd,Borealis Ltd\n",
     );
     assert_eq!(
-        lines(format!("screening compare --pairs {pairs} --json"), "match"),
+        lines(format!("compliance screening compare --pairs {pairs} --json"), "match"),
         [true, false]
     );
 }

@@ -130,7 +130,7 @@ impl TestLedger {
         self.create_backup().json();
         self.backup("name audit --from").json();
         self.create_backup().json();
-        let share = self.backup("keep --key-file keys --to").json()["recovery_key"][0].clone();
+        let share = self.backup("bundle --key-file keys --to").json()["recovery_key"][0].clone();
         fs::write(
             self.fixture.path("recovery-key"),
             share.as_str().expect("the share is a string"),
@@ -240,7 +240,7 @@ impl TestLedger {
         for args in [
             "name later --from",
             "unpack --recovery-key-file recovery-key --out unpacked --from",
-            "keep --key-file keys --to",
+            "bundle --key-file keys --to",
         ] {
             let output = self.backup(args);
             assert!(
@@ -263,7 +263,7 @@ impl TestLedger {
         for args in [
             "create --dir data --to",
             "expire --remove-damaged --from",
-            "keep --key-file keys --to",
+            "bundle --key-file keys --to",
             "verify --key-file keys --from",
         ] {
             self.backup(args).json();

@@ -96,9 +96,9 @@ fn read_only_commands_report_a_missing_ledger_and_create_none() {
     let typo = dir.path().join("leger");
     let path = typo.to_str().expect("the path is UTF-8");
     let lines = [
-        format!("inspect --dir {path}"),
-        format!("verify --dir {path}"),
-        format!("migrate --from {path} --to {path}-2"),
+        format!("node inspect --dir {path}"),
+        format!("node verify --dir {path}"),
+        format!("node migrate --from {path} --to {path}-2"),
     ];
     for line in &lines {
         run(line).assert_fails(1, &[&format!("there is no ledger in {path}"), "does not exist"]);
@@ -144,7 +144,7 @@ fn a_damaged_partial_migration_is_named_so_that_it_can_be_removed() {
     let dir = tempfile::tempdir().expect("the directory is created");
     let (from, to) = (dir.path().join("from"), dir.path().join("to"));
     Node::start_in(&from).run_ok("account create --id 1 --ledger 1 --code 1");
-    let migrate = format!("migrate --from {} --to {}", from.display(), to.display());
+    let migrate = format!("node migrate --from {} --to {}", from.display(), to.display());
     assert_eq!(run(&migrate).code, 0);
     let partial_journal = to.join("journal.migrating");
     fs::rename(to.join("journal"), &partial_journal).expect("the journal is renamed");
@@ -174,7 +174,7 @@ fn a_damaged_partial_migration_is_named_so_that_it_can_be_removed() {
 fn migrate(dir: &Path, working_dir: &str, to: &str) -> CommandOutput {
     let mut migrate = shanraq();
     migrate.current_dir(dir.join(working_dir));
-    migrate.args(["migrate", "--json", "--to", to, "--from"]);
+    migrate.args(["node", "migrate", "--json", "--to", to, "--from"]);
     CommandOutput::capture(migrate.arg(dir.join("source")))
 }
 
@@ -230,7 +230,7 @@ fn an_empty_directory_is_filled_in_place_however_it_is_named() {
         }
         let verified = CommandOutput::capture(
             shanraq()
-                .args(["verify", "--json", "--dir"])
+                .args(["node", "verify", "--json", "--dir"])
                 .arg(path(filled_dir)),
         );
         assert_eq!(verified.json()["hash"], hash, "{to}");

@@ -54,7 +54,7 @@ fn visible_state(node: &Node) -> Vec<Value> {
         .map(|id| node.get(&format!("/v1/accounts/{id}")))
         .into();
     state.push(node.run_ok("transfer get 1 2 3 4 5 6 7 --json").json());
-    state.push(node.run_ok("transfer state 8 9 --json").json());
+    state.push(node.run_ok("transfer get --state 8 9 --json").json());
     state.push(node.get("/v1/ledgers"));
     state.push(node.get("/v1/transactions/50"));
     state.iter_mut().for_each(remove_timestamps);
@@ -85,7 +85,7 @@ fn discarded_requests_are_replayed_exactly_once() {
     let args = ["--after-transfer", "3", "--discarded", list_name];
     // Without --to, only the list is written.
     let mut list_only = shanraq();
-    list_only.args(["restore", "--json", "--from", &fixture.url(), "--key-file"]);
+    list_only.args(["backup", "restore", "--json", "--from", &fixture.url(), "--key-file"]);
     let listed = CommandOutput::capture(list_only.arg(fixture.path("keys")).args(args)).json();
     assert_eq!(listed[0]["left_out_transfers"], 8, "{listed}");
     fixture
@@ -149,7 +149,7 @@ fn pay_when_due(node: &Node, id: &str, amount: &str, due: jiff::Timestamp) {
 }
 
 fn transfer_state(node: &Node, id: &str) -> Value {
-    node.run(&format!("transfer state {id} --json")).json()[0]["state"].clone()
+    node.run(&format!("transfer get --state {id} --json")).json()[0]["state"].clone()
 }
 
 #[test]

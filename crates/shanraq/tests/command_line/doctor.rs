@@ -1,4 +1,4 @@
-//! Tests `shanraq doctor` against a standalone node.
+//! Tests `shanraq node doctor` against a standalone node.
 
 use crate::support::doctor::Report;
 use harness::node::{Node, serve_command};
@@ -11,14 +11,14 @@ use std::fs;
 fn failures_are_found_on_every_shard_and_cannot_be_accepted() {
     let mut node = Node::temporary();
     let all_checks = Check::ALL.map(Check::as_str).join(",");
-    let line = format!("doctor --local --accept-unknown {all_checks}");
+    let line = format!("node doctor --local --accept-unknown {all_checks}");
     let report = Report::of(&mut node.command(&line));
     assert_eq!(report.subjects("archive", "fail"), ["node"]);
     assert_eq!(report.subjects("clocks", "fail"), ["host"]);
     assert_eq!(report.subjects("flush_latency", "unknown"), ["node"]);
-    node.run("doctor --send-test-page")
+    node.run("node doctor --send-test-page")
         .assert_fails(1, &["--topology"]);
-    node.run_ok("shard add 1");
+    node.run_ok("cluster shard add 1");
     eventually(|| {
         let report = Report::of(&mut node.command(&line));
         report.subjects("health", "fail").is_empty()
@@ -49,7 +49,7 @@ fn a_missing_second_archive_is_found() {
             .arg("--config")
             .arg(path("node.toml")),
     );
-    eventually(|| node.run("doctor").stdout.contains("second archive"));
+    eventually(|| node.run("node doctor").stdout.contains("second archive"));
     fs::create_dir(path("second")).unwrap();
-    eventually(|| node.run("doctor").stdout.contains("shanraq backup bundle"));
+    eventually(|| node.run("node doctor").stdout.contains("shanraq backup bundle"));
 }

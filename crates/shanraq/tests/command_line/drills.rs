@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// Runs a `drill` subcommand manually.
 fn drill(fixture: &ArchiveFixture, action: &str, directory: &str) -> CommandOutput {
     let mut drill = shanraq();
-    drill.args(["drill", action, "--json", "--config"]);
+    drill.args(["node", "drill", action, "--json", "--config"]);
     drill.arg(fixture.path("node.toml")).arg("--dir");
     CommandOutput::capture(drill.arg(fixture.path(directory)))
 }

@@ -32,7 +32,7 @@ impl TlsFixture {
         let address = format!("{scheme}{}", self.node.address);
         command.args(line.split(' ')).env("SHANRAQ_ADDRESS", address);
         if let Some(file) = ca_bundle {
-            command.env("SHANRAQ_AUTHORITIES", file);
+            command.env("SHANRAQ_CA_FILE", file);
         }
         CommandOutput::capture(&mut command)
     }
@@ -68,7 +68,7 @@ fn commands_connect_over_tls_and_explain_certificate_errors() {
         shanraq()
             .args(create.split(' '))
             .env("SHANRAQ_ADDRESS", format!("https://{}", plaintext_node.address))
-            .env("SHANRAQ_AUTHORITIES", &ca_bundle),
+            .env("SHANRAQ_CA_FILE", &ca_bundle),
     );
     output.assert_fails(1, &["TLS-0010", "http://"]);
 }
@@ -96,7 +96,7 @@ fn a_configuration_with_unusable_certificates_is_rejected_by_field() {
     let config = files.path().join("node.toml");
     let check = |text: &str| {
         std::fs::write(&config, text).expect("the file is written");
-        CommandOutput::capture(shanraq().args(["config", "check"]).arg(&config))
+        CommandOutput::capture(shanraq().args(["node", "config", "check"]).arg(&config))
     };
     let non_loopback = format!("[server]\nlisten = \"192.0.2.1:7400\"\n{TLS_CONFIG}");
     assert_eq!(check(&non_loopback).code, 0);

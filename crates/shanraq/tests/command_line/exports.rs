@@ -22,7 +22,7 @@ fn an_anonymized_export_joins_has_no_original_id_and_is_never_overwritten() {
     let command = |name: &str| {
         let to = parent.path().join(name);
         format!(
-            "export --anonymized --round-amounts 2 --json --to {}",
+            "ledger export --anonymized --round-amounts 2 --json --out {}",
             to.display()
         )
     };

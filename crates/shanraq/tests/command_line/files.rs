@@ -11,7 +11,7 @@ fn check_config(directory: &Path, bytes: &[u8]) -> CommandOutput {
     std::fs::write(directory.join("node.toml"), bytes).expect("the file is written");
     let mut command = shanraq();
     command
-        .args(["config", "check", "node.toml"])
+        .args(["node", "config", "check", "node.toml"])
         .current_dir(directory)
         .env("HOME", directory.join("home"));
     CommandOutput::capture(&mut command)
@@ -117,7 +117,7 @@ fn an_invalid_path_is_rejected_with_its_field() {
     let empty = CommandOutput::capture(shanraq().args(["serve", "--dir="]));
     empty.assert_fails(2, &["--dir", "must not be empty"]);
     assert_eq!(
-        CommandOutput::capture(shanraq().args(["inspect", "--dir=$DATA/x"])).code,
+        CommandOutput::capture(shanraq().args(["node", "inspect", "--dir=$DATA/x"])).code,
         2
     );
 }

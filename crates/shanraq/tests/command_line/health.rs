@@ -9,12 +9,12 @@ use std::net::TcpListener;
 #[ignore = "slow: runs the binary"]
 fn a_running_node_is_healthy_and_a_stopped_one_is_not() {
     let node = Node::temporary();
-    assert!(node.run_ok("health").stdout.contains("is up"));
-    assert!(node.run_ok("health --ready").stdout.contains("is ready"));
-    assert_eq!(node.run_ok("health --ready --json").json()["ready"], true);
+    assert!(node.run_ok("node health").stdout.contains("is up"));
+    assert!(node.run_ok("node health --ready").stdout.contains("is ready"));
+    assert_eq!(node.run_ok("node health --ready --json").json()["ready"], true);
     let address = node.address.clone();
     drop(node);
-    let output = CommandOutput::capture(shanraq().args(["health", "--address", &address]));
+    let output = CommandOutput::capture(shanraq().args(["node", "health", "--address", &address]));
     output.assert_fails(1, &["no response from a node at", &address]);
 }
 
@@ -30,7 +30,7 @@ fn the_health_check_takes_address_and_certificates_from_the_configuration() {
         "[server]\nlisten = \"{listen}\"\n[tls]\nauthorities = \"authorities.pem\"\ncertificate = \"certificate.pem\"\nkey = \"key.pem\"\n"
     );
     std::fs::write(&config, text).expect("the file is written");
-    let check = || CommandOutput::capture(shanraq().args(["health", "--config"]).arg(&config));
+    let check = || CommandOutput::capture(shanraq().args(["node", "health", "--config"]).arg(&config));
     check().assert_fails(1, &["no response from a node at"]);
     let mut serve = shanraq();
     serve.args(["serve", "--json", "--config"]).arg(&config);
@@ -51,7 +51,7 @@ fn every_command_has_a_manual_page() {
     let dir = tempfile::tempdir().expect("the directory is created");
     let directory = dir.path().join("man1");
     assert_eq!(
-        CommandOutput::capture(shanraq().arg("man").arg(&directory)).code,
+        CommandOutput::capture(shanraq().args(["tools", "man"]).arg(&directory)).code,
         0
     );
     for (page, part) in [

@@ -1,4 +1,4 @@
-//! Tests `shanraq import` against a real node: dry runs, confirmations, terminal behaviour, concurrency and
+//! Tests `shanraq payment-file import` against a real node: dry runs, confirmations, terminal behaviour, concurrency and
 //! access control.
 
 use crate::command_line::backups::ArchiveFixture;
@@ -44,7 +44,7 @@ impl ImportFixture {
     fn import_command(&self, node: &Node, line: &str) -> Command {
         let mut command = shanraq();
         command
-            .arg("import")
+            .args(["payment-file", "import"])
             .args(line.split(' '))
             .env("SHANRAQ_ADDRESS", &node.address)
             .current_dir(self.0.path());
@@ -255,19 +255,19 @@ fn an_importer_that_may_not_read_the_debtors_history_refuses() {
                 "forbid (principal, action in Action::\"read_books\", resource) when {{ {condition} }};"
             ),
         );
-        assert_eq!(run("policy apply hide.cedar").code, 0);
+        assert_eq!(run("access policy apply hide.cedar").code, 0);
     };
     // A plan looks up more new ids than the guard against id probing allows.
     fixture.write_payments("a", 1..=12_000);
-    assert_eq!(run("import --mapping mapping.toml a.csv").code, 0);
+    assert_eq!(run("payment-file import --mapping mapping.toml a.csv").code, 0);
     fixture.write_payments("b", [101]);
     forbid("context.amount > 10000");
-    let denied = run("import --mapping mapping.toml b.csv");
+    let denied = run("payment-file import --mapping mapping.toml b.csv");
     assert!(
         denied.code == 1 && denied.stdout.contains("PAY-0014"),
         "{denied:#?}"
     );
-    let planned = run("import --mapping mapping.toml --dry-run b.csv");
+    let planned = run("payment-file import --mapping mapping.toml --dry-run b.csv");
     assert!(
         planned.code == 1 && planned.stdout.contains("PAY-0014"),
         "{planned:#?}"
@@ -275,7 +275,7 @@ fn an_importer_that_may_not_read_the_debtors_history_refuses() {
     // A policy that cannot hide this debtor's payments is no obstacle.
     forbid("context.debit.code == 9");
     assert_eq!(
-        summaries(&run("import --mapping mapping.toml --json b.csv"))[0]["suspected_duplicates"],
+        summaries(&run("payment-file import --mapping mapping.toml --json b.csv"))[0]["suspected_duplicates"],
         1
     );
 }

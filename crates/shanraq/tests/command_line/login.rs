@@ -93,7 +93,7 @@ fn a_lost_administrator_key_is_recovered_with_the_ledgers_key_file() {
         &node,
         &format!("access recover --key-file {} --revoke-others", keys.display()),
     );
-    let remaining_keys = root.run_ok(&node, "key list --json").json();
+    let remaining_keys = root.run_ok(&node, "access key list --json").json();
     assert_eq!(
         remaining_keys.as_array().map(Vec::len),
         Some(1),
@@ -118,8 +118,8 @@ fn an_invited_user_logs_in_and_the_session_survives_a_restart() {
     let data = folder.path().join("data");
     let (node, root) = node_with_authentication(&data, folder.path());
     let aida = CliUser(folder.path().join("aida"));
-    root.run_ok(&node, "user add aida --role teller");
-    let invitation = root.run_ok(&node, "user invite aida").stdout;
+    root.run_ok(&node, "access user add aida --role teller");
+    let invitation = root.run_ok(&node, "access user invite aida").stdout;
 
     let mut secret = String::new();
     let answers = [invitation.trim(), PASSWORD, PASSWORD];
@@ -135,12 +135,12 @@ fn an_invited_user_logs_in_and_the_session_survives_a_restart() {
     let node = Node::start_in(&data);
     let me = aida.run_ok(&node, "access show --json").json();
     assert!(me.to_string().contains("\"aida\""), "{me}");
-    let sessions = aida.run_ok(&node, "session list --json").json();
+    let sessions = aida.run_ok(&node, "access session list --json").json();
     let sessions = sessions.as_array().expect("the output is an array");
     assert_eq!(sessions.len(), 2, "{sessions:?}");
     for session in sessions {
         let id = session["id"].as_str().expect("the id is a string");
-        CommandOutput::capture(&mut aida.command(&node, &format!("session revoke {id}")));
+        CommandOutput::capture(&mut aida.command(&node, &format!("access session revoke {id}")));
     }
     CommandOutput::capture(&mut aida.command(&node, "session list")).assert_fails(1, &["revoked"]);
 }

@@ -97,7 +97,7 @@ fn read_request(client: &TcpStream) -> Vec<u8> {
     [head.into_bytes(), body].concat()
 }
 
-const ADD_USER: &str = "user add anna --role teller";
+const ADD_USER: &str = "access user add anna --role teller";
 const UNKNOWN_OUTCOME_MESSAGE: &str = "the change may have been made";
 const NO_WRITER: ProxyAction = ProxyAction::Reject(503, r#"{"code":"API-0010","outcome":"nothing_done"}"#);
 const UNKNOWN_OUTCOME: ProxyAction = ProxyAction::Reject(504, r#"{"code":"API-0013","outcome":"unknown"}"#);
@@ -133,7 +133,7 @@ fn a_change_with_a_lost_response_is_not_retried_and_has_an_unknown_outcome() {
 fn a_missing_field_is_an_error_that_leaves_only_a_change_in_doubt() {
     let fixture = AdminFixture::new();
     for (line, is_change) in [
-        ("reconcile status", false),
+        ("ledger reconcile status", false),
         ("account freeze 1 --reason fraud", true),
     ] {
         let output = fixture.run_through_proxy(&[ProxyAction::Reject(200, "{}")], line);
@@ -150,7 +150,7 @@ fn a_missing_field_is_an_error_that_leaves_only_a_change_in_doubt() {
 #[ignore = "slow: runs the binary"]
 fn a_read_or_an_unsent_change_never_has_an_unknown_outcome() {
     let fixture = AdminFixture::new();
-    let read = fixture.run_through_proxy(&[ProxyAction::DropResponse], "user list");
+    let read = fixture.run_through_proxy(&[ProxyAction::DropResponse], "access user list");
     let stopped_node_address = Node::temporary().address.clone();
     let change = fixture.run_at(&stopped_node_address, ADD_USER);
     for output in [read, change] {

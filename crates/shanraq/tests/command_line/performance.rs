@@ -11,7 +11,7 @@ fn a_benchmark_can_be_repeated_on_one_ledger() {
     for workload in ["batch", "batch-random", "rest --request-rate 1000"].repeat(2) {
         let address = &node.address;
         let report = run(&format!(
-            "bench --json --transfers 10 --address http://{address} --workload {workload}"
+            "tools bench --json --transfers 10 --address http://{address} --workload {workload}"
         ))
         .json();
         assert_eq!(report["transfers"], 10, "{report}");
@@ -23,7 +23,7 @@ fn a_benchmark_can_be_repeated_on_one_ledger() {
 #[ignore = "slow: runs the binary"]
 fn single_requests_book_every_transfer_and_report_their_traffic() {
     for workload in ["rest --tls on", "unary"] {
-        let report = run(&format!("bench --json --workload {workload} --transfers 100")).json();
+        let report = run(&format!("tools bench --json --workload {workload} --transfers 100")).json();
         assert_eq!(
             (&report["transfers"], &report["errors"]),
             (&100.into(), &0.into())
@@ -33,13 +33,13 @@ fn single_requests_book_every_transfer_and_report_their_traffic() {
             "{report}"
         );
     }
-    run("bench --workload rest --server /no/such/binary").assert_fails(1, &["/no/such/binary"]);
+    run("tools bench --workload rest --server /no/such/binary").assert_fails(1, &["/no/such/binary"]);
 }
 
 #[test]
 #[ignore = "slow: runs the binary"]
 fn the_reads_workload_reaches_the_ledger_reads_with_all_controls_on() {
-    let report = run("bench --json --workload reads --transfers 50000 --all-controls").json();
+    let report = run("tools bench --json --workload reads --transfers 50000 --all-controls").json();
     for operation in [
         "getTransfer",
         "getStatement",
@@ -69,7 +69,7 @@ fn a_profile_shows_the_configured_threads() {
     std::fs::write(&config, "[server]\nthreads = 9\n").unwrap();
     let node = Node::start_with_log(&mut serve, &directory.path().join("log"));
     let command = format!(
-        "profile --json --threads-only --seconds 1 --pid {}",
+        "monitor profile --json --threads-only --seconds 1 --pid {}",
         node.child.id()
     );
     let profile = run(&command).json();
@@ -109,7 +109,7 @@ fn only_committed_requests_count_towards_the_time_to_durable() {
 #[test]
 #[ignore = "slow: runs the binary"]
 fn real_payments_reports_the_booked_payments_of_its_second_half() {
-    let small = "bench --json --workload real-payments --transfers 320 --accounts 200 --list-names 30";
+    let small = "tools bench --json --workload real-payments --transfers 320 --accounts 200 --list-names 30";
     for variant in ["remittance", "list-update", "single"] {
         let report = run(&format!("{small} --variant {variant}")).json();
         let count = |name: &str| report[name].as_u64().unwrap();
@@ -123,5 +123,5 @@ fn real_payments_reports_the_booked_payments_of_its_second_half() {
         );
         assert_eq!(report["forgotten_payments"], 0.0);
     }
-    run("bench --workload rest --list-names 1").assert_fails(1, &["--list-names", "real-payments"]);
+    run("tools bench --workload rest --list-names 1").assert_fails(1, &["--list-names", "real-payments"]);
 }

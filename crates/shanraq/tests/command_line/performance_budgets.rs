@@ -46,7 +46,7 @@ fn system_calls_counted_by_root_are_within_budget() {
     for budget in BUDGETS {
         assert_within(budget.workload, "system calls", budget.system_calls, || {
             let line = format!(
-                "bench --json --system-calls --workload {} --transfers {}",
+                "tools bench --json --system-calls --workload {} --transfers {}",
                 budget.workload, budget.transfers
             );
             run(&line).json()["system_calls_per_transfer"].as_f64().unwrap()
@@ -78,7 +78,7 @@ fn count_allocations(workload: &str, transfers: u32) -> f64 {
     });
     for (node, (_, workload, transfers)) in nodes.iter().zip(loads) {
         run(&format!(
-            "bench --json --workload {workload} --transfers {transfers} --address {}",
+            "tools bench --json --workload {workload} --transfers {transfers} --address {}",
             node.address
         ))
         .json();

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-const ERASE: &str = "person erase --owner 77 --reference R-1 --now --yes --json";
+const ERASE: &str = "privacy person erase --owner 77 --reference R-1 --now --yes --json";
 /// A node whose shards run in other processes has no default store, and does not turn privacy on.
 const WITHOUT_DEFAULT: &str = "[shard]\nnumber = 0\nadvertise = '127.0.0.1:9'\n";
 
@@ -78,12 +78,12 @@ fn no_restore_brings_erased_text_back_or_destroys_a_key_and_proofs_still_verify(
         "audit prove 1 {checkpoint} --out {}",
         file("1.tlog-proof")
     ));
-    assert!(node.run_ok("person export --owner 77").stdout.contains("Solvang"));
-    node.run("person erase --owner 77 --reference R-1")
+    assert!(node.run_ok("privacy person export --owner 77").stdout.contains("Solvang"));
+    node.run("privacy person erase --owner 77 --reference R-1")
         .assert_fails(1, &["--yes", "1 of them are shared"]);
     assert_eq!(node.run_ok(ERASE).json()["status"], "destroyed");
     node.run_ok("privacy hold suit --owner 88 --reason order");
-    node.run_ok(&format!("audit export --to {}", file("export")));
+    node.run_ok(&format!("audit export --out {}", file("export")));
     for evidence in ["1.tlog-proof", "export"] {
         let verified = run(&format!(
             "audit verify {} {checkpoint} --key {}",
@@ -94,7 +94,7 @@ fn no_restore_brings_erased_text_back_or_destroys_a_key_and_proofs_still_verify(
     }
     fixture.wait_for_archive(&node);
     drop(node);
-    assert_eq!(run(&format!("verify --dir {}", file("data"))).code, 0);
+    assert_eq!(run(&format!("node verify --dir {}", file("data"))).code, 0);
     let before = store_contents(&fixture);
 
     let view = fixture.serve_restored(&["--after-transfer", "12", "--key-store", &store]);
@@ -126,7 +126,7 @@ fn no_restore_brings_erased_text_back_or_destroys_a_key_and_proofs_still_verify(
     assert_eq!(node.run(&erase_other).code, 2);
     let mut drill = shanraq();
     drill.args([
-        "drill",
+        "node", "drill",
         "run",
         "--config",
         &file("node.toml"),
@@ -320,7 +320,7 @@ fn a_restore_that_cannot_read_later_holds_holds_everything() {
     fixture.keep_keys();
     fixture.wait_for_archive(&node);
     node.run_ok(&format!(
-        "keys rotate --key-file {}",
+        "node keys rotate --key-file {}",
         fixture.path("data/keys").display()
     ));
     node.run_ok(ERASE);

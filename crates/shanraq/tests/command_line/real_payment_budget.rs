@@ -71,7 +71,7 @@ fn count() -> [f64; 2] {
     let mut serve = serve_command(&path("data"));
     let mut node = Node::start(serve.args(["--config", "node.toml"]).current_dir(&directory));
     // The benchmark opens the accounts and turns the controls on.
-    let setup = "bench --json --workload real-payments --accounts 200 --list-names 500 --transfers 2";
+    let setup = "tools bench --json --workload real-payments --accounts 200 --list-names 500 --transfers 2";
     run(&format!("{setup} --address {}", node.address)).json();
     node.kill();
 

@@ -56,7 +56,7 @@ fn labels_and_refunds_survive_a_restore_and_a_replay_of_what_it_discarded() {
     );
     assert_eq!(first(&node, "transfer reverse 60 --id 64")["amount"], "400");
     assert_eq!(
-        first(&node, "transfer details 60")["refunds"]["ids"],
+        first(&node, "transfer get --details 60")["refunds"]["ids"],
         json!(["62", "63", "64"])
     );
 
@@ -79,7 +79,7 @@ fn labels_and_refunds_survive_a_restore_and_a_replay_of_what_it_discarded() {
         first(&node, "account balance 2")["available"],
         account["available"]
     );
-    let series = node.run_ok("account balances 2 --points 2 --json").json();
+    let series = node.run_ok("account balance-history 2 --points 2 --json").json();
     assert_eq!(
         [&series[0]["balance"], &series[1]["balance"]],
         [&json!("0"), &account["balance"]]
@@ -105,10 +105,10 @@ fn a_transaction_is_found_by_reference_reversed_whole_and_described_in_a_stateme
     let leg = first(&node, "transfer find order-1");
     let leg = leg["id"].as_str().expect("an id is a string");
     assert_eq!(
-        first(&node, &format!("transfer details {leg}"))["transaction_id"],
+        first(&node, &format!("transfer get --details {leg}"))["transaction_id"],
         "7"
     );
-    let statement = node.run_ok("statement 3").stdout;
+    let statement = node.run_ok("account statement 3").stdout;
     for text in ["Anna", "Boris", "order-1"] {
         assert!(statement.contains(text), "{text}: {statement}");
     }

@@ -30,14 +30,14 @@ fn users_log_in_through_a_configured_identity_provider() {
     };
     let keys = data.join("keys").display().to_string();
     run_ok(&root_key, &["access", "init", "--key-file", &keys]);
-    run_ok(&root_key, &["user", "add", "anna@bank", "--role", "teller"]);
+    run_ok(&root_key, &["access", "user", "add", "anna@bank", "--role", "teller"]);
 
     let secret = folder.path().join("secret");
     std::fs::write(&secret, "one more secret of at least 32 letters\n").expect("the file is written");
     let secret = secret.display().to_string();
     let redirect = format!("http://{}/login/bank/back", node.address);
     let set_args = [
-        "issuer",
+        "access", "issuer",
         "set",
         "bank",
         "--url",
@@ -55,11 +55,11 @@ fn users_log_in_through_a_configured_identity_provider() {
     ];
     let claim_args = ["--name-claim", "preferred_username"];
     run_ok(&root_key, &[&set_args[..], &client_args, &claim_args].concat());
-    let listed = run_ok(&root_key, &["issuer", "list", "--json"]);
+    let listed = run_ok(&root_key, &["access", "issuer", "list", "--json"]);
     assert!(listed.stdout.contains(&provider.url) && !listed.stdout.contains("one more secret"));
 
     // The client secret was encrypted with the data key that this retires.
-    run_ok(&root_key, &["keys", "rotate", "--key-file", &keys]);
+    run_ok(&root_key, &["node", "keys", "rotate", "--key-file", &keys]);
 
     let anna_key = folder.path().join("anna");
     let mut login = command_with_key(&node, &anna_key, &["login", "--issuer", "bank"]);
@@ -79,11 +79,11 @@ fn users_log_in_through_a_configured_identity_provider() {
     let me = run_ok(&anna_key, &["access", "show", "--json"]).json();
     assert!(me.to_string().contains("anna@bank"), "{me}");
 
-    run_ok(&root_key, &["issuer", "remove", "bank"]);
+    run_ok(&root_key, &["access", "issuer", "remove", "bank"]);
     let refused = CommandOutput::capture(&mut command_with_key(
         &node,
         &root_key,
-        &["issuer", "remove", "bank"],
+        &["access", "issuer", "remove", "bank"],
     ));
     refused.assert_fails(1, &["identity provider"]);
 }

@@ -40,7 +40,7 @@ impl Operator {
     }
 
     fn set_config(&self, args: &[&str]) -> (Option<i32>, Value) {
-        let common_args = ["--why", "a test", "--who", "tester@here", "--wait-seconds", "60"];
+        let common_args = ["--reason", "a test", "--author", "tester@here", "--wait-seconds", "60"];
         self.run_json(&[&["config", "set"], args, &common_args].concat())
     }
 
@@ -128,7 +128,7 @@ fn assert_invalid_settings_are_rejected(operator: &Operator) {
         (["server.default_timeout_ms=3000"], "server.default_timeout_ms"),
     ];
     for (args, field) in cases {
-        let (code, _, errors) = operator.run(&[&["config", "set", "--why", "a test"], &args[..]].concat());
+        let (code, _, errors) = operator.run(&[&["config", "set", "--reason", "a test"], &args[..]].concat());
         assert_eq!(code, Some(1), "{errors}");
         assert!(errors.contains(field), "{field}: {errors}");
     }
@@ -136,7 +136,7 @@ fn assert_invalid_settings_are_rejected(operator: &Operator) {
         "config",
         "set",
         "log.level=warn",
-        "--why",
+        "--reason",
         "a test",
         "--expect",
         "7",
@@ -171,7 +171,7 @@ fn assert_nodes_survive_a_manual_write(operator: &Operator, nodes: &[Node]) {
     let (_, shown) = operator.run_json(&["config", "show"]);
     assert_eq!(shown["applied_by"], 0);
     assert!(shown["problem"].as_str().unwrap().contains("CFG-0002"), "{shown}");
-    let (code, _, errors) = operator.run(&["config", "set", "log.level=warn", "--why", "a test"]);
+    let (code, _, errors) = operator.run(&["config", "set", "log.level=warn", "--reason", "a test"]);
     assert!(code == Some(1) && errors.contains("rollback"), "{errors}");
 }
 
@@ -180,7 +180,7 @@ fn assert_rollback_restores_settings(operator: &Operator, nodes: &[Node]) {
         "config",
         "rollback",
         "1",
-        "--why",
+        "--reason",
         "as it was",
         "--wait-seconds",
         "60",
@@ -214,7 +214,7 @@ fn assert_rollback_restores_settings(operator: &Operator, nodes: &[Node]) {
         (&versions[1]["why"], &versions[2]["who"]),
         (&json!("as it was"), &json!("tester@here"))
     );
-    let (code, _, errors) = operator.run(&["config", "rollback", "9", "--why", "a test"]);
+    let (code, _, errors) = operator.run(&["config", "rollback", "9", "--reason", "a test"]);
     assert!(code == Some(1) && errors.contains("CFG-0004"), "{errors}");
 }
 
@@ -229,7 +229,7 @@ fn assert_lagging_nodes_are_reported(operator: &Operator) {
         "config",
         "set",
         "log.level=warn",
-        "--why",
+        "--reason",
         "a test",
         "--wait-seconds",
         "0",

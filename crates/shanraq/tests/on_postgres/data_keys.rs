@@ -46,7 +46,7 @@ fn members_and_projections_follow_a_rotation_without_a_restart() {
     let authorization = format!("authorization: Bearer {}\r\n", cli("access init --print").trim());
 
     cli(&format!(
-        "keys rotate --projection {active_address} --projection {standby_address}"
+        "node keys rotate --projection {active_address} --projection {standby_address}"
     ));
     let writer = nodes
         .iter()
@@ -54,7 +54,7 @@ fn members_and_projections_follow_a_rotation_without_a_restart() {
         .unwrap();
     wait_for("the writer has retired key 1", || {
         let mut status = shanraq();
-        status.args(["keys", "status", "--address", &writer.address, "--key-file"]);
+        status.args(["node", "keys", "status", "--address", &writer.address, "--key-file"]);
         status
             .arg(fixture.path("keys"))
             .output()

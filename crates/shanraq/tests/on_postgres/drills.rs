@@ -45,7 +45,7 @@ fn a_drill_restores_a_postgresql_ledger_next_to_its_writer() {
     let (_, status) = node.try_request("GET", "/status", "", "").unwrap();
     wait_for("a drill has restored every block", || {
         let mut history = shanraq();
-        history.args(["drill", "history", "--json", "--dir"]);
+        history.args(["node", "drill", "history", "--json", "--dir"]);
         let output = history.arg(fixture.path("a")).output().unwrap();
         let drills: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
         let is_complete = |drill: &&Value| drill["ok"] == true && drill["height"] == status["height"];

@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 fn migrate_command(fixture: &Fixture, from: &str, to: &str, extra_args: &[&str]) -> Command {
     let mut command = shanraq();
     command.args([
-        "migrate",
+        "node", "migrate",
         "--json",
         "--from",
         from,
@@ -50,7 +50,7 @@ fn expect_failure(command: &mut Command) -> String {
 }
 
 fn verify_report(directory: &Path) -> Value {
-    run_json(shanraq().args(["verify", "--json", "--dir"]).arg(directory))
+    run_json(shanraq().args(["node", "verify", "--json", "--dir"]).arg(directory))
 }
 
 fn path_str(path: &Path) -> &str {
@@ -164,7 +164,7 @@ fn a_ledger_is_restored_from_its_archive_into_postgresql_to_a_chosen_transfer() 
     run_checked(&mut create);
     let mut restore = shanraq();
     restore.args([
-        "restore",
+        "backup", "restore",
         "--json",
         "--from",
         &archive,
@@ -267,7 +267,7 @@ fn invalid_migrations_are_rejected_with_the_reason() {
     // With different keys, the encrypted data could never be read again.
     let other_keys = fixture.path("other-keys");
     let _ = run_checked(shanraq().args([
-        "migrate",
+        "node", "migrate",
         "--from",
         path_str(&embedded),
         "--to",
@@ -306,7 +306,7 @@ fn a_ledger_is_copied_ahead_while_its_node_writes_and_completed_later() {
         (&ahead["complete"], &ahead["blocks_compared"]),
         (&false.into(), &height(&ahead).into())
     );
-    let error = expect_failure(shanraq().args(["verify", "--dir"]).arg(&copy));
+    let error = expect_failure(shanraq().args(["node", "verify", "--dir"]).arg(&copy));
     assert!(error.contains("NOD-0026"), "{error}");
 
     // The node has kept its term.

@@ -181,7 +181,7 @@ fn a_node_keeps_working_after_a_pgbackrest_point_in_time_recovery() {
     let list = host.fixture.path("discarded.jsonl");
     run_checked(
         shanraq()
-            .args(["journal", "accept-loss", "--yes", "--config"])
+            .args(["node", "journal", "accept-loss", "--yes", "--config"])
             .arg(host.fixture.path("archiving.toml"))
             .arg("--dir")
             .arg(host.fixture.path("node"))

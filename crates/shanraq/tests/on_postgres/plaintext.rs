@@ -52,7 +52,7 @@ fn write_marks(fixture: &Fixture, node: &Node, key_file: &Path, archive_url: &st
         let response = node.try_request("POST", "/v1/transfers", &header, &body.to_string());
         assert_eq!(response.unwrap().0, 200);
         if first_id == 1_000 {
-            cli(&format!("keys rotate --key-file {}", key_file.display()));
+            cli(&format!("node keys rotate --key-file {}", key_file.display()));
         }
     }
     for path in ["/v1/transfers/1000", "/v1/transfers/2299", "/v1/accounts/2"] {
@@ -62,7 +62,7 @@ fn write_marks(fixture: &Fixture, node: &Node, key_file: &Path, archive_url: &st
     let height = |value: &Value| value["height"].as_str().unwrap().parse::<u64>().unwrap();
     let height_before_users = height(&node.try_request("GET", "/status", "", "").unwrap().1);
     cli(&format!("access init --key-file {}", key_file.display()));
-    cli(&format!("user add {MARK}-user --role teller"));
+    cli(&format!("access user add {MARK}-user --role teller"));
     wait_for("every block is archived", || {
         let listed = shanraq()
             .args(["backup", "list", "--json", "--from", archive_url])

@@ -1,4 +1,4 @@
-//! Tests `shanraq projection` next to a node: the tables follow the journal, report their position, and can
+//! Tests `shanraq node projection` next to a node: the tables follow the journal, report their position, and can
 //! be rebuilt with one command.
 
 use crate::on_postgres::support::{DATABASE, Fixture, Payments as _, all_results_are};
@@ -42,7 +42,7 @@ pub fn write_projection_config(fixture: &Fixture) {
 pub fn projection_command(fixture: &Fixture, args: &[&str]) -> Command {
     let mut command = shanraq();
     command
-        .arg("projection")
+        .args(["node", "projection"])
         .args(args)
         .arg("--config")
         .arg(fixture.path("projection.toml"));
@@ -168,7 +168,7 @@ fn tables_on_a_separate_server_are_refused_or_rebuilt_after_a_restore_to_an_earl
     for line in [
         format!("backup create --to file://{folder}archive --dir {folder}embedded"),
         format!(
-            "restore --from file://{folder}archive --key-file {folder}keys --after-transfer 149 --without-names --durability local \
+            "backup restore --from file://{folder}archive --key-file {folder}keys --after-transfer 149 --without-names --durability local \
              --to postgresql://test_writer@127.0.0.1:{port}/{DATABASE} --to-password-file {folder}password"
         ),
     ] {
@@ -248,7 +248,7 @@ fn the_tables_of_a_shard_follow_transfers_and_holds_from_another() {
     let node = fixture.serve("node");
     write_projection_config(&fixture);
     node.open_accounts();
-    run_checked(shanraq().args(["shard", "--address", &node.address, "add", "1"]));
+    run_checked(shanraq().args(["cluster", "shard", "--address", &node.address, "add", "1"]));
     let (_, placement) = node.try_request("GET", "/v1/placement", "", "").unwrap();
     let prefix = u128::from_str_radix(placement["shards"][1]["prefix"].as_str().unwrap(), 16).unwrap();
     let id = |number: u128| ((prefix << 88) + number).to_string();

@@ -38,11 +38,11 @@ fn prunable_fixture() -> Fixture {
     );
     run(
         &fixture,
-        &format!("journal migrate {owner} --partition-heights 16"),
+        &format!("node journal migrate {owner} --partition-heights 16"),
     );
     run(
         &fixture,
-        &format!("journal maintain {owner} --allow-pruning-after 1s"),
+        &format!("node journal maintain {owner} --allow-pruning-after 1s"),
     );
     fixture.add_writer();
     fs::create_dir(fixture.path("first")).unwrap();
@@ -91,7 +91,7 @@ fn a_pruned_ledger_keeps_its_history_and_pays_without_its_archives() {
     node.open_accounts();
     node.run_ok("audit enable");
     fs::write(path("list.csv"), format!("name\n{LISTED_NAME}\n")).unwrap();
-    node.run_ok(&format!("screening import {}", path("list.csv")));
+    node.run_ok(&format!("compliance screening import {}", path("list.csv")));
     for id in 100..180 {
         assert_eq!(node.pay(id..id + 1), ["created"]);
     }
@@ -125,8 +125,8 @@ fn a_pruned_ledger_keeps_its_history_and_pays_without_its_archives() {
     assert!(node.get_text("/v1/accounts/2/transfers").contains("\"150\""));
     assert_eq!(first_events(&node, 50), events);
     node.run_ok(&format!("audit prove 101 --out {}", path("proof")));
-    node.run_ok(&format!("audit export --to {}", path("export")));
-    node.run_ok(&format!("export --anonymized --to {}", path("anonymized")));
+    node.run_ok(&format!("audit export --out {}", path("export")));
+    node.run_ok(&format!("ledger export --anonymized --out {}", path("anonymized")));
     wait_until("the first archive is filled", || {
         !node.get_text("/metrics").contains("\nshanraq_archive_height 0\n")
     });
@@ -146,14 +146,14 @@ fn a_pruned_ledger_keeps_its_history_and_pays_without_its_archives() {
     );
     run(
         &fixture,
-        &format!("restore --from {archive} --key-file keys --to restored"),
+        &format!("backup restore --from {archive} --key-file keys --to restored"),
     );
     fs::remove_file(path("restored/was-archived")).unwrap();
     assert_eq!(fixture.serve_embedded("restored").credited_total(), "405");
     let source = format!("--from {database} --from-password-file password --from-config config.toml");
     run(
         &fixture,
-        &format!("migrate {source} --durability local --key-file keys --to moved"),
+        &format!("node migrate {source} --durability local --key-file keys --to moved"),
     );
-    run(&fixture, "verify --dir moved");
+    run(&fixture, "node verify --dir moved");
 }

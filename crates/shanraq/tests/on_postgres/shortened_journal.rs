@@ -55,7 +55,7 @@ fn no_node_leads_until_the_loss_is_accepted() {
     drop(member);
 
     let accept = format!(
-        "journal accept-loss --yes --config {} --dir {}",
+        "node journal accept-loss --yes --config {} --dir {}",
         fixture.path("a.toml").display(),
         fixture.path("a").display()
     );

@@ -78,7 +78,7 @@ fn sql_totals(environment: &Environment, postgres: &Fixture, prefix: &str) -> (V
             server.port
         );
         std::fs::write(environment.path("projection.toml"), config).unwrap();
-        let output = environment.run_offline("projection run --config projection.toml");
+        let output = environment.run_offline("node projection run --config projection.toml");
         assert_eq!(output.code, 0, "{output:?}");
         let query = "select concat_ws(' ', ledger.to_number(id), debits_posted, credits_posted) \
                      from ledger.accounts where ledger = 1 and code <> 65535";

@@ -1,4 +1,4 @@
-//! Runs `shanraq doctor`, and reads its report.
+//! Runs `shanraq node doctor`, and reads its report.
 
 use harness::binary::CommandOutput;
 use serde_json::Value;

@@ -147,7 +147,7 @@ impl Cluster {
         command
             .args(args)
             .env("SHANRAQ_KEY_FILE", self.administrator_key_file())
-            .env("SHANRAQ_AUTHORITIES", self.operator_cert_path("authorities.pem"));
+            .env("SHANRAQ_CA_FILE", self.operator_cert_path("authorities.pem"));
         command
     }
 

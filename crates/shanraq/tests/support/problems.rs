@@ -21,7 +21,7 @@ fn views_agree(node: &Client, code: &str, is_active: bool) -> bool {
     let metrics = node.get_text("/metrics");
     for (view, text) in [
         ("status", status.stdout),
-        ("doctor", node.run("doctor").stdout),
+        ("doctor", node.run("node doctor").stdout),
         (
             "metrics",
             metrics

@@ -223,7 +223,7 @@ pub fn rebuild(cluster: &mut Cluster, archive: &Archive, booked_ids: &[&str], bo
         "config",
         "set",
         "node.overload_retry_ms=30",
-        "--why",
+        "--reason",
         "a test",
         "--dir",
     ];

@@ -1,4 +1,4 @@
-//! Tests the probe's anomaly detection and `shanraq capacity` against a real Prometheus with four weeks of
+//! Tests the probe's anomaly detection and `shanraq monitor capacity` against a real Prometheus with four weeks of
 //! hourly metrics.
 
 #[path = "../../../deployment/topology/tests/support/mod.rs"]
@@ -146,7 +146,7 @@ fn anomalies_are_detected_and_a_full_disk_is_forecast() {
     let capacity = wait_with_backoff("the capacity", || {
         let mut command = harness::binary::shanraq();
         let output = command
-            .args(["capacity", "--json", "--monitor", &address])
+            .args(["monitor", "capacity", "--json", "--monitor", &address])
             .output()
             .unwrap();
         let capacity: Value = serde_json::from_slice(&output.stdout).ok()?;
@@ -171,7 +171,7 @@ fn anomalies_are_detected_and_a_full_disk_is_forecast() {
     );
     std::fs::write(&config, text).unwrap();
     let mut probe = harness::binary::shanraq();
-    let _probe = KillOnDrop::start(probe.args(["probe", "--config"]).arg(&config));
+    let _probe = KillOnDrop::start(probe.args(["monitor", "probe", "--config"]).arg(&config));
     let metrics = wait_with_backoff("the baselines", || {
         let response = ureq::get(format!("http://127.0.0.1:{}/metrics", port + 2)).call();
         let text = response.ok()?.body_mut().read_to_string().ok()?;

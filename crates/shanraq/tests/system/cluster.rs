@@ -294,7 +294,7 @@ impl Cluster {
         let address = prometheus.to_string();
         let mut slo = harness::binary::shanraq();
         let months = slo
-            .args(["slo", "--json", "--monitor", &address])
+            .args(["monitor", "slo", "--json", "--monitor", &address])
             .output_with_timeout();
         let months: Value = serde_json::from_slice(&months.stdout).unwrap();
         let month = &months[1];

@@ -69,7 +69,7 @@ fn assert_key_recovery_works_on_every_node(cluster: &Cluster) {
         cluster.retry_until_done(&mut command)
     };
     for host in 1..=3 {
-        access(host, &["recover", "--key-file", &data_key_file, "--end-others"]);
+        access(host, &["recover", "--key-file", &data_key_file, "--revoke-others"]);
         assert!(access(1, &["show"]).contains("admin"));
     }
 }
@@ -155,7 +155,7 @@ fn etcd_request_as_patroni(cluster: &Cluster, path: &str, token: &str, request: 
 
 fn assert_services_write_only_their_own_etcd_keys(cluster: &Cluster) {
     let ca_directory = format!("{}/secrets/pki", cluster.topology_path());
-    let issued = cluster.shanraq(&["pki", "issue", "importer", "--dir", &ca_directory]);
+    let issued = cluster.shanraq(&["cluster", "pki", "issue", "importer", "--dir", &ca_directory]);
     assert!(issued.status.success(), "{issued:?}");
     let (patroni_key, election_key) = ("/service/books/test", "/shanraq/main/election/test");
     for (owner, expected) in [

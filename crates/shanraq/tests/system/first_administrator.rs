@@ -23,7 +23,7 @@ fn a_new_cluster_admits_only_the_administrator_whose_key_was_rendered() {
         command
             .args(args)
             .env("SHANRAQ_ADDRESS", &api)
-            .env("SHANRAQ_AUTHORITIES", &ca_bundle)
+            .env("SHANRAQ_CA_FILE", &ca_bundle)
             // Ignore any key that the developer has configured.
             .env("XDG_CONFIG_HOME", directory);
         if let Some(key) = key {
@@ -31,13 +31,13 @@ fn a_new_cluster_admits_only_the_administrator_whose_key_was_rendered() {
         }
         FinalOutput::run(&mut command)
     };
-    let unauthenticated = run(None, &["user", "add", "stranger", "--role", "teller"]);
+    let unauthenticated = run(None, &["access", "user", "add", "stranger", "--role", "teller"]);
     assert!(
         unauthenticated.failed_with("key is required"),
         "{unauthenticated:?}"
     );
     let key = directory.join("secrets/administrator");
-    run(Some(&key), &["user", "add", "anna", "--role", "teller"]).expect_success_or("already has that name");
-    let users = run(Some(&key), &["user", "list"]).expect_success();
+    run(Some(&key), &["access", "user", "add", "anna", "--role", "teller"]).expect_success_or("already has that name");
+    let users = run(Some(&key), &["access", "user", "list"]).expect_success();
     assert!(users.contains("anna") && !users.contains("stranger"), "{users}");
 }

@@ -83,7 +83,7 @@ impl Monitors {
     fn run(&self, arguments: &[&str]) -> Output {
         let mut command = harness::binary::shanraq();
         command
-            .args(["incident", "--json", "--by", "ada", "--topology"])
+            .args(["monitor", "incident", "--json", "--by", "ada", "--topology"])
             .arg(self.path("cluster.toml"));
         command.args(arguments).output_with_timeout()
     }
@@ -99,7 +99,7 @@ impl Monitors {
     fn run_as(&self, index: usize, identity: &str, arguments: &[&str]) -> Output {
         let url = format!("https://{}:7482", self.topology.hosts[index].address);
         let mut command = harness::binary::shanraq();
-        command.args(["incident", "--json", "--monitor-url", &url]);
+        command.args(["monitor", "incident", "--json", "--monitor-url", &url]);
         for (option, file) in [
             ("--ca-file", "authorities.pem"),
             ("--certificate", "certificate.pem"),

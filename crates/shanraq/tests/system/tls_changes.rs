@@ -233,7 +233,7 @@ impl Administrator<'_> {
         command.args(args).env("SHANRAQ_ADDRESS", address);
         if address.starts_with("https:") {
             command.env(
-                "SHANRAQ_AUTHORITIES",
+                "SHANRAQ_CA_FILE",
                 self.cluster.operator_cert_path("authorities.pem"),
             );
         }
@@ -254,7 +254,7 @@ fn client_options(key: &str, tls: Tls) -> Options {
 /// Returns the serial number of a service's current certificate, according to the CA.
 fn serial_of(cluster: &Cluster, name: &str) -> String {
     let ca_directory = format!("{}/secrets/pki", cluster.topology_path());
-    let output = cluster.shanraq(&["pki", "show", "--json", "--dir", &ca_directory]);
+    let output = cluster.shanraq(&["cluster", "pki", "show", "--json", "--dir", &ca_directory]);
     let certificates: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
     let found = certificates.iter().find(|one| one["name"] == name).unwrap();
     found["serial"].as_str().unwrap().to_owned()
@@ -316,11 +316,11 @@ fn a_cluster_migrates_to_tls_and_rotates_keys_certificates_and_ca_under_load() {
     administrator
         .run(
             &plaintext_url,
-            &["user", "add", "shop", "--program", "--role", "accountant"],
+            &["access", "user", "add", "shop", "--service-account", "--role", "accountant"],
         )
         .expect_success_or("already has that name");
     let key = administrator
-        .run(&plaintext_url, &["key", "add", "shop"])
+        .run(&plaintext_url, &["access", "key", "add", "shop"])
         .expect_success();
     let load = Load::start(&plaintext_url, client_options(&key, Tls::Off));
 
@@ -340,11 +340,11 @@ fn a_cluster_migrates_to_tls_and_rotates_keys_certificates_and_ca_under_load() {
 
     let id = key.split('_').nth(1).unwrap();
     let rotated_key = administrator
-        .run(&address, &["key", "rotate", id])
+        .run(&address, &["access", "key", "rotate", id])
         .expect_success();
     load.switch_to(&address, client_options(&rotated_key, tls.clone()));
     administrator
-        .run(&address, &["key", "end", id])
+        .run(&address, &["key", "revoke", id])
         .expect_success_or("no such key");
     assert!(load.is_refused(&address, client_options(&key, tls)));
 
@@ -402,11 +402,11 @@ fn a_cluster_moves_its_data_keys_to_vault_and_rotates_them_under_load() {
     administrator
         .run(
             &address,
-            &["user", "add", "shop", "--program", "--role", "accountant"],
+            &["access", "user", "add", "shop", "--service-account", "--role", "accountant"],
         )
         .expect_success_or("already has that name");
     let key = administrator
-        .run(&address, &["key", "add", "shop"])
+        .run(&address, &["access", "key", "add", "shop"])
         .expect_success();
     let credentials = Credentials::read(TlsPaths {
         authorities: Some(cluster.operator_cert_path("authorities.pem").into()),
@@ -418,9 +418,9 @@ fn a_cluster_moves_its_data_keys_to_vault_and_rotates_them_under_load() {
     std::fs::copy(format!("{directory}/secrets/ledger-keys"), &old_keys).unwrap();
 
     let manual = ManualSection::open_page(&cluster, &load, "manage-data-keys.md", "## Rotate the data key");
-    manual.run_line(&format!("shanraq keys rewrap --dir . {}", vault.rewrap_options()));
+    manual.run_line(&format!("shanraq node keys rewrap --dir . {}", vault.rewrap_options()));
     manual.run_block(0);
-    let output = cluster.shanraq(&["keys", "status", "--json", "--dir", directory]);
+    let output = cluster.shanraq(&["node", "keys", "status", "--json", "--dir", directory]);
     assert!(output.status.success(), "{output:?}");
     let status: Value = serde_json::from_slice(&output.stdout).unwrap();
     let processes = status["processes"].as_array().unwrap().iter();

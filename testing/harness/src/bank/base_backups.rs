@@ -31,7 +31,7 @@ impl Bank {
         fs::write(&file, config).unwrap();
         self.mark();
         self.environment.while_stopped(|environment| {
-            let drill = environment.run_offline("drill run --config node.toml --dir data");
+            let drill = environment.run_offline("node drill run --config node.toml --dir data");
             assert_eq!(drill.code, 0, "{drill:#?}");
             for shard in ["data", "data/shards/1"] {
                 for folder in ["history", "snapshots", "transparency-log"] {

@@ -84,7 +84,7 @@ impl Bank {
         let statement =
             format!(":20:D\n:25:KZ989980000000009000\n:28C:1/1\n:60F:C{day}KZT0,00\n:62F:C{day}KZT0,00\n-\n");
         self.admin.run_ok(&format!(
-            "reconcile import --account {account} {}",
+            "ledger reconcile import --account {account} {}",
             self.write("day.sta", &statement)
         ));
         self.change(

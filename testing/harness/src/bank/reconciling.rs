@@ -41,7 +41,7 @@ impl Bank {
     fn import_statement(&self, ImportedStatement { account, path, .. }: &ImportedStatement) {
         let output = self
             .admin
-            .run(&format!("reconcile import --account {account} {path}"));
+            .run(&format!("ledger reconcile import --account {account} {path}"));
         assert_eq!(output.code, 2, "the fee is a break: {output:?}");
     }
 

@@ -81,7 +81,7 @@ impl Bank {
     /// The command that imports the model's list with further lines.
     pub fn list_import(&self, more: &str) -> String {
         format!(
-            "screening import {}",
+            "compliance screening import {}",
             self.write(
                 "list.csv",
                 &format!("name\n{}\n{more}", self.model.listed_names.join("\n"))

@@ -100,7 +100,7 @@ impl Control {
             Self::Screening => {
                 let list = environment.path("list.csv");
                 std::fs::write(&list, format!("name\n{LISTED_NAME}\n")).expect("the list is written");
-                admin.run_ok(&format!("screening import {}", list.display()));
+                admin.run_ok(&format!("compliance screening import {}", list.display()));
             }
             Self::Limits => {
                 let limit = json!({ "owner": { "ledger": 1, "every": "account" }, "daily_amount": AMOUNT_LIMIT.to_string() });

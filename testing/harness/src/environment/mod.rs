@@ -189,7 +189,7 @@ impl Environment {
                 run(&format!("backup create --json --dir data --to {url}")).json()[0]["timeline"].clone();
             let timeline = timeline.as_str().expect("the backup names its timeline");
             let output = run(&format!(
-                "restore --from {url} --timeline {timeline} --key-file data/keys --to restored {options}"
+                "backup restore --from {url} --timeline {timeline} --key-file data/keys --to restored {options}"
             ));
             let _ = fs::remove_dir_all(environment.path("abandoned"));
             fs::rename(environment.path("data"), environment.path("abandoned"))
@@ -328,7 +328,7 @@ impl Environment {
 pub fn add_shards(admin: &Client, count: usize) -> Vec<u128> {
     for shard in 1..count {
         // A shard with a process of its own must first report to shard 0.
-        crate::wait::eventually(|| admin.run(&format!("shard add {shard}")).code == 0);
+        crate::wait::eventually(|| admin.run(&format!("cluster shard add {shard}")).code == 0);
     }
     shard_bases(admin, count)
 }

@@ -1,4 +1,4 @@
-//! The scenarios that time a whole command instead of a workload of `shanraq bench`. Each returns transfers per second.
+//! The scenarios that time a whole command instead of a workload of `shanraq tools bench`. Each returns transfers per second.
 
 use anyhow::{Result, ensure};
 use std::fmt::Write as _;
@@ -34,7 +34,7 @@ pub fn import(shanraq: &Path, folder: &Path) -> Result<f64> {
     let mut import = command(
         shanraq,
         folder,
-        "import --mapping bank.toml payments.csv --address",
+        "payment-file import --mapping bank.toml payments.csv --address",
     );
     let started = Instant::now();
     let summary = capture(import.arg(&node.address))?;
@@ -52,7 +52,7 @@ pub fn import(shanraq: &Path, folder: &Path) -> Result<f64> {
 /// Restores an archive without a base backup. The binary `load` generates its transfers.
 pub fn restore(shanraq: &Path, load: &Path, folder: &Path) -> Result<f64> {
     let mut node = Node::start_under(shanraq, folder)?;
-    let workload = format!("bench --workload batch --transfers {RESTORED_TRANSFERS} --address");
+    let workload = format!("tools bench --workload batch --transfers {RESTORED_TRANSFERS} --address");
     capture(command(load, folder, &workload).arg(&node.address))?;
     node.terminate()?;
     node.ensure_no_logged_errors()?;
@@ -63,7 +63,7 @@ pub fn restore(shanraq: &Path, load: &Path, folder: &Path) -> Result<f64> {
     let mut restore = command(
         shanraq,
         &folder,
-        "restore --key-file data/keys --to restored --full-replay --from",
+        "backup restore --key-file data/keys --to restored --full-replay --from",
     );
     let started = Instant::now();
     capture(restore.arg(&archive))?;

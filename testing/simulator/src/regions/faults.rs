@@ -87,7 +87,7 @@ impl World {
         self.note(format_args!("server {server} of {} loses its disk", NAMES[site]));
     }
 
-    /// `shanraq region failover --accept-loss`.
+    /// `shanraq cluster region failover --accept-loss`.
     fn force_failover(&mut self, to: usize) {
         let mut standby = self.regions[to].standby;
         standby.observe(self.revision, self.clock(to));
@@ -101,7 +101,7 @@ impl World {
         }
     }
 
-    /// `shanraq region rejoin`.
+    /// `shanraq cluster region rejoin`.
     pub(super) fn rejoin(&mut self) {
         let (site, mut record) = (1 - self.home(), self.record.clone());
         if record.writer.is_some() && self.connects(0, 1) && record.deposed.remove(NAMES[site]) {

@@ -1,4 +1,4 @@
-//! `shanraq activity`: the writer's recent throughput and latency.
+//! `shanraq monitor activity`: the writer's recent throughput and latency.
 
 use crate::output;
 use anyhow::{Context, Result};

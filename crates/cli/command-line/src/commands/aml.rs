@@ -1,4 +1,4 @@
-//! `shanraq aml`: configures transaction monitoring, and tries its rules on history or on a file.
+//! `shanraq compliance aml`: configures transaction monitoring, and tries its rules on history or on a file.
 
 use super::encoding::EncodingArgs;
 use crate::output::print_line;

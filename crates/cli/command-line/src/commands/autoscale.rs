@@ -1,4 +1,4 @@
-//! `shanraq autoscale`: shows what the planner decides, and replays a load series through it.
+//! `shanraq monitor autoscale`: shows what the planner decides, and replays a load series through it.
 
 use super::encoding::EncodingArgs;
 use super::monitor_api::{MonitorArgs, print_json, time};

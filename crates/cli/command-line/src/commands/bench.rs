@@ -1,4 +1,4 @@
-//! `shanraq bench`. It reads the server's configuration here, so that an edit in the server does not rebuild the benchmarks.
+//! `shanraq tools bench`. It reads the server's configuration here, so that an edit in the server does not rebuild the benchmarks.
 
 use anyhow::Result;
 use bench::BenchArgs;

@@ -1,4 +1,4 @@
-//! `shanraq capacity`: forecasts resource exhaustion and the cluster's maximum throughput.
+//! `shanraq monitor capacity`: forecasts resource exhaustion and the cluster's maximum throughput.
 
 use anyhow::{Result, bail};
 use clap::Args;

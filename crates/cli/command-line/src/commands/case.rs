@@ -1,4 +1,4 @@
-//! `shanraq case`: works on cases. Compliance staff see sanctions hits and suspicious patterns, and reviewers see
+//! `shanraq compliance case`: works on cases. Compliance staff see sanctions hits and suspicious patterns, and reviewers see
 //! exceptions to the controls and suspected intrusions. Both kinds share one sequence of numbers.
 
 use super::screening::print_hit;

@@ -1,4 +1,4 @@
-//! `shanraq config check`: validates a configuration file.
+//! `shanraq node config check`: validates a configuration file.
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};

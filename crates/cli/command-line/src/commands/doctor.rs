@@ -1,4 +1,4 @@
-//! `shanraq doctor`: argument parsing and output. The checks are in the `rollout` crate.
+//! `shanraq node doctor`: argument parsing and output. The checks are in the `rollout` crate.
 
 use anyhow::Result;
 use clap::Args;

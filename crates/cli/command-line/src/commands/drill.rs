@@ -1,4 +1,4 @@
-//! `shanraq drill`: tests a restore while the ledger keeps running.
+//! `shanraq node drill`: tests a restore while the ledger keeps running.
 
 use crate::output;
 use anyhow::{Context, Result, bail};

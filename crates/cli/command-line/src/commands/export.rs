@@ -1,4 +1,4 @@
-//! `shanraq export`: writes a running node's accounts and transfers as a data set for analysis.
+//! `shanraq ledger export`: writes a running node's accounts and transfers as a data set for analysis.
 
 use anyhow::{Context, Result};
 use aws_lc_rs::hmac;

@@ -1,4 +1,4 @@
-//! `shanraq health`: a health check for container images that contain no other tools.
+//! `shanraq node health`: a health check for container images that contain no other tools.
 
 use anyhow::{Context, Result};
 use clap::Args;

@@ -1,4 +1,4 @@
-//! `shanraq import`: imports payment files into a running node, or previews the import. Every file gets a
+//! `shanraq payment-file import`: imports payment files into a running node, or previews the import. Every file gets a
 //! summary, even if others fail.
 
 mod listing;

@@ -1,4 +1,4 @@
-//! `shanraq incident`: handles incidents through a monitor.
+//! `shanraq monitor incident`: handles incidents through a monitor.
 
 mod text;
 

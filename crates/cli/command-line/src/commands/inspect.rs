@@ -1,4 +1,4 @@
-//! `shanraq inspect`: prints the blocks in a data directory's journal.
+//! `shanraq node inspect`: prints the blocks in a data directory's journal.
 
 use anyhow::{Context, Result};
 use backup::data_directory::{require_ledger, shard_of};

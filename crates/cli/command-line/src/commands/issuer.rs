@@ -1,4 +1,4 @@
-//! `shanraq issuer`: manages the identity providers that authenticate users and service accounts.
+//! `shanraq access issuer`: manages the identity providers that authenticate users and service accounts.
 
 use crate::commands::user::print_done;
 use crate::output;

@@ -1,4 +1,4 @@
-//! `shanraq journal`: migrates and maintains the journal's PostgreSQL database.
+//! `shanraq node journal`: migrates and maintains the journal's PostgreSQL database.
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};

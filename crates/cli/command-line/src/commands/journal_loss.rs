@@ -1,4 +1,4 @@
-//! `shanraq journal accept-loss`: lets a ledger continue on a journal that has lost its last blocks.
+//! `shanraq node journal accept-loss`: lets a ledger continue on a journal that has lost its last blocks.
 
 use anyhow::{Result, ensure};
 use backup::lost_history::{LeaveOutArgs, ListWriter};

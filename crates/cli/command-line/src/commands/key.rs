@@ -1,4 +1,4 @@
-//! `shanraq key`: manages API keys, and lists and revokes sessions.
+//! `shanraq access key`: manages API keys, and lists and revokes sessions.
 
 use crate::commands::access::print_or_save_key;
 use crate::commands::user::print_done;

@@ -1,4 +1,4 @@
-//! `shanraq keys`: argument parsing and output for managing data keys. The work is done in the `key-rotation`
+//! `shanraq node keys`: argument parsing and output for managing data keys. The work is done in the `key-rotation`
 //! crate.
 
 use crate::commands::keys_provider::ProviderArgs;

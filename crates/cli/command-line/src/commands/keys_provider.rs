@@ -1,4 +1,4 @@
-//! The options of `shanraq keys rewrap` that select a key provider. They name secret files, never secrets.
+//! The options of `shanraq node keys rewrap` that select a key provider. They name secret files, never secrets.
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;

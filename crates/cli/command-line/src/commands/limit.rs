@@ -1,4 +1,4 @@
-//! `shanraq limit`: caps the count and the sum of transfers per account or user.
+//! `shanraq compliance limit`: caps the count and the sum of transfers per account or user.
 
 use crate::output::{self, print_line};
 use anyhow::{Context, Result, ensure};

@@ -1,4 +1,4 @@
-//! `shanraq logs`: argument parsing and output for the merged logs of a cluster's services.
+//! `shanraq monitor logs`: argument parsing and output for the merged logs of a cluster's services.
 
 use crate::commands::logs_prepare::{self, PrepareArgs};
 use crate::commands::logs_serve::{self, ServeArgs};

@@ -1,4 +1,4 @@
-//! `shanraq logs prepare`: sets up Elasticsearch or OpenSearch to receive logs.
+//! `shanraq monitor logs prepare`: sets up Elasticsearch or OpenSearch to receive logs.
 
 use anyhow::{Result, bail, ensure};
 use clap::Args;

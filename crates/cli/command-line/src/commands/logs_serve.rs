@@ -1,4 +1,4 @@
-//! `shanraq logs serve`: runs a host's log reader.
+//! `shanraq monitor logs serve`: runs a host's log reader.
 
 use anyhow::Result;
 use clap::Args;

@@ -1,4 +1,4 @@
-//! `shanraq man`: generates manual pages from the help of every command.
+//! `shanraq tools man`: generates manual pages from the help of every command.
 
 use anyhow::{Context, Result};
 use clap::{Args, Command};

@@ -1,4 +1,4 @@
-//! `shanraq migrate`: copies a ledger between data directories and PostgreSQL, in any combination, and
+//! `shanraq node migrate`: copies a ledger between data directories and PostgreSQL, in any combination, and
 //! verifies that both chains are equal. It never writes to a target that holds other data, and never leaves a
 //! partial target that could pass for a complete one.
 

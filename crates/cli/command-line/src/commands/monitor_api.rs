@@ -1,4 +1,4 @@
-//! How `shanraq incident` and `shanraq autoscale` reach a monitor. They bypass the nodes, so they work while the
+//! How `shanraq monitor incident` and `shanraq monitor autoscale` reach a monitor. They bypass the nodes, so they work while the
 //! ledger is down.
 
 use super::etcd_connection::operator_tls;

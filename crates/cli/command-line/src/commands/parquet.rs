@@ -1,4 +1,4 @@
-//! `shanraq parquet`: checks the history that nodes export as Parquet.
+//! `shanraq node parquet`: checks the history that nodes export as Parquet.
 
 use anyhow::{Context, Result, ensure};
 use backup::archive_store::StoreArgs;

@@ -1,4 +1,4 @@
-//! `shanraq period`: closes accounting periods, and shows their trial balances.
+//! `shanraq ledger period`: closes accounting periods, and shows their trial balances.
 
 use crate::output::{self, format_time, given_parameters, print_line};
 use anyhow::{Context, Result};

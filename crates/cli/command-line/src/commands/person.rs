@@ -1,4 +1,4 @@
-//! `shanraq person`: answers a data subject's request for access or erasure.
+//! `shanraq privacy person`: answers a data subject's request for access or erasure.
 
 use crate::output::{self, format_time, print_line};
 use crate::terminal::confirm;

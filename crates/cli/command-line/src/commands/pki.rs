@@ -1,4 +1,4 @@
-//! `shanraq pki`: argument parsing and output for a private CA stored in a directory. The work is done in the
+//! `shanraq cluster pki`: argument parsing and output for a private CA stored in a directory. The work is done in the
 //! `pki` crate.
 
 use anyhow::{Context, Result, bail};

@@ -1,4 +1,4 @@
-//! `shanraq cluster preflight` and `shanraq journal preflight`: check a PostgreSQL that the operator runs.
+//! `shanraq cluster preflight` and `shanraq node journal preflight`: check a PostgreSQL that the operator runs.
 
 use anyhow::{Context, Result, bail, ensure};
 use backup::restore_target::{DurabilityArgs, JournalLocation};

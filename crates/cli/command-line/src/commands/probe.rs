@@ -1,4 +1,4 @@
-//! `shanraq probe`: runs the synthetic monitoring client.
+//! `shanraq monitor probe`: runs the synthetic monitoring client.
 
 use anyhow::Result;
 use clap::Args;

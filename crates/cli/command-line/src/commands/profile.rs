@@ -1,4 +1,4 @@
-//! `shanraq profile`: shows where a node on this machine spends its CPU time.
+//! `shanraq monitor profile`: shows where a node on this machine spends its CPU time.
 
 use crate::output::print_line;
 use anyhow::{Context, Result};

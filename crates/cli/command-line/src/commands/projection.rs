@@ -1,4 +1,4 @@
-//! `shanraq projection`: configures and runs the process that copies accounts and transfers into SQL tables.
+//! `shanraq node projection`: configures and runs the process that copies accounts and transfers into SQL tables.
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};

@@ -1,4 +1,4 @@
-//! `shanraq reconcile`: matches bank statements with a clearing account, and works off the breaks.
+//! `shanraq ledger reconcile`: matches bank statements with a clearing account, and works off the breaks.
 
 mod proof;
 

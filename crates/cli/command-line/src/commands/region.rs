@@ -1,4 +1,4 @@
-//! `shanraq region`: argument parsing. The procedures are in `disaster_recovery::region`.
+//! `shanraq cluster region`: argument parsing. The procedures are in `disaster_recovery::region`.
 
 use super::{region_rejoin, region_salvage, region_status};
 use crate::terminal::print_notice;

@@ -1,4 +1,4 @@
-//! `shanraq region rejoin`: arguments and output.
+//! `shanraq cluster region rejoin`: arguments and output.
 
 use anyhow::Result;
 use backup::lost_history::LeaveOutArgs;

@@ -1,4 +1,4 @@
-//! `shanraq region salvage`: prints the writes that a deposed region holds beyond the last block that survived.
+//! `shanraq cluster region salvage`: prints the writes that a deposed region holds beyond the last block that survived.
 
 use anyhow::{Context, Result};
 use backup::lost_history::LeaveOutArgs;

@@ -1,4 +1,4 @@
-//! The output of `shanraq region`: the regions' status, and the report on a move of the home.
+//! The output of `shanraq cluster region`: the regions' status, and the report on a move of the home.
 
 use crate::output;
 use anyhow::Result;

@@ -1,4 +1,4 @@
-//! `shanraq restore`: arguments and output. The procedure is in `backup::restore`.
+//! `shanraq backup restore`: arguments and output. The procedure is in `backup::restore`.
 
 use crate::commands::serve::announce;
 use crate::terminal::print_notice;

@@ -1,4 +1,4 @@
-//! `shanraq screening`: imports sanctions lists, and screens names on a node or offline.
+//! `shanraq compliance screening`: imports sanctions lists, and screens names on a node or offline.
 
 use super::encoding::EncodingArgs;
 use crate::output::{format_time, print_line};

@@ -1,4 +1,4 @@
-//! `shanraq session`: lists and revokes the caller's own sessions.
+//! `shanraq access session`: lists and revokes the caller's own sessions.
 
 use crate::commands::user::print_done;
 use crate::output;

@@ -1,4 +1,4 @@
-//! `shanraq shard`: adds shards, lists them, sets their weights and moves their writers.
+//! `shanraq cluster shard`: adds shards, lists them, sets their weights and moves their writers.
 
 use crate::output::{self, items, print_line, text};
 use anyhow::{Context, Result, ensure};

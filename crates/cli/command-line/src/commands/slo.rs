@@ -1,4 +1,4 @@
-//! `shanraq slo`: reports SLO compliance by month.
+//! `shanraq monitor slo`: reports SLO compliance by month.
 
 use anyhow::{Result, bail};
 use clap::Args;

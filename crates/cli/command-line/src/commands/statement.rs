@@ -1,4 +1,4 @@
-//! `shanraq statement`: writes an account's entries for a period as camt.053, camt.052, CSV or JSON.
+//! `shanraq account statement`: writes an account's entries for a period as camt.053, camt.052, CSV or JSON.
 
 use crate::progress::StageProgressBar;
 use anyhow::{Context, Result, anyhow};

@@ -1,4 +1,4 @@
-//! `shanraq time-zone`: shows and sets the bank's time zone, and finds it for other commands.
+//! `shanraq ledger time-zone`: shows and sets the bank's time zone, and finds it for other commands.
 
 use crate::output::print_line;
 use anyhow::{Result, ensure};

@@ -1,4 +1,4 @@
-//! `shanraq trial-balance`: prints the totals of every ledger on a running node.
+//! `shanraq ledger trial-balance`: prints the totals of every ledger on a running node.
 
 use crate::output;
 use anyhow::{Result, ensure};

@@ -1,4 +1,4 @@
-//! `shanraq user` and `shanraq role`: manage users and service accounts, and list the permissions of roles.
+//! `shanraq access user` and `shanraq access role`: manage users and service accounts, and list the permissions of roles.
 
 use crate::commands::access::print_or_save_key;
 use crate::commands::{policy::stored_policies, user_schedule};

@@ -1,4 +1,4 @@
-//! `shanraq verify`: checks the integrity of a data directory.
+//! `shanraq node verify`: checks the integrity of a data directory.
 
 use anyhow::Result;
 use backup::data_directory::require_ledger;

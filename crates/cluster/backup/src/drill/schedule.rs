@@ -224,7 +224,7 @@ fn spawn_drill(settings: &BackupSettings) -> Result<Child> {
     let mut command = Command::new("/proc/self/exe");
     command
         .arg0("shanraq")
-        .args(["drill", "run", "--json", "--default-archive"])
+        .args(["node", "drill", "run", "--json", "--default-archive"])
         .arg(&settings.archive.place.url);
     if let Some(file) = &settings.config_file {
         command.arg("--config").arg(file);

@@ -32,7 +32,7 @@ use std::path::Path;
 use std::sync::Arc;
 use storage::{FileSystem, KeyRing, Storage};
 
-/// What to restore, and where. Errors name a field by its option in `shanraq restore`.
+/// What to restore, and where. Errors name a field by its option in `shanraq backup restore`.
 pub struct RestoreOptions<'a> {
     /// The archive's URL.
     pub from: &'a str,

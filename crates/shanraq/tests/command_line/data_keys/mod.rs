@@ -1,4 +1,4 @@
-//! Tests `shanraq keys` with a standalone node, and with real key providers.
+//! Tests `shanraq node keys` with a standalone node, and with real key providers.
 
 mod providers;
 mod rotation;
@@ -10,10 +10,10 @@ use harness::node::Node;
 use serde_json::{Value, json};
 use std::fs;
 
-/// Runs `shanraq keys LINE --json` on the data directory `data`.
+/// Runs `shanraq node keys LINE --json` on the data directory `data`.
 fn keys(fixture: &ArchiveFixture, node: &Node, line: &str) -> CommandOutput {
     node.run(&format!(
-        "keys {line} --json --dir {}",
+        "node keys {line} --json --dir {}",
         fixture.path("data").display()
     ))
 }

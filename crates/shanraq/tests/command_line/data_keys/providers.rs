@@ -30,7 +30,7 @@ fn serve_with_token(fixture: &ArchiveFixture, hsm: &SoftHsm) -> Node {
 
 fn keys_with_token(fixture: &ArchiveFixture, node: &Node, hsm: &SoftHsm, line: &str) -> CommandOutput {
     let (data, address) = (fixture.path("data"), &node.address);
-    let line = format!("keys {line} --json --dir {} --address {address}", data.display());
+    let line = format!("node keys {line} --json --dir {} --address {address}", data.display());
     CommandOutput::capture(&mut with_token(hsm, &line))
 }
 
@@ -77,7 +77,7 @@ fn a_running_node_survives_an_outage_of_vault_and_a_starting_one_waits() {
     fixture.wait_for_archive(&node);
     let first_log = read(&fixture, "log");
     drop(node);
-    run(&format!("verify --dir {}", fixture.path("data").display())).assert_fails(1, &["KEY-0006"]);
+    run(&format!("node verify --dir {}", fixture.path("data").display())).assert_fails(1, &["KEY-0006"]);
 
     let node = start_and_repair(
         &fixture,
@@ -103,7 +103,7 @@ fn a_running_node_survives_an_outage_of_vault_and_a_starting_one_waits() {
         "backup unpack --json --from {url} --recovery-key-file {recovery_key} --out {out}"
     ))
     .json();
-    let status = run(&format!("keys status --json --offline --dir {out}")).json();
+    let status = run(&format!("node keys status --json --offline --dir {out}")).json();
     assert_eq!(states(&status), ["decrypt-only", "current"]);
     let unwrapped = KeyFile::parse(&read(&fixture, "out/keys")).unwrap();
     assert!(unwrapped.provider.is_file());
@@ -199,7 +199,7 @@ fn a_token_wraps_rotated_keys_and_a_node_waits_for_the_right_pin() {
     drop(node);
 
     fs::write(hsm.pin_file(), "a-wrong-pin").unwrap();
-    let verify = format!("verify --json --dir {}", fixture.path("data").display());
+    let verify = format!("node verify --json --dir {}", fixture.path("data").display());
     CommandOutput::capture(&mut with_token(&hsm, &verify)).assert_fails(1, &["KEY-0006", "pin_file"]);
     fs::write(fixture.path("pin"), PIN).unwrap();
     let mut with_override = with_token(&hsm, &verify);

@@ -95,7 +95,7 @@ fn retries_and_repeated_imports_are_recognized_after_a_rotation() {
         );
         fs::write(&file, rows).unwrap();
         let output = node.run(&format!(
-            "import --json --mapping {} {}",
+            "payment-file import --json --mapping {} {}",
             mapping.display(),
             file.display()
         ));
@@ -183,8 +183,8 @@ fn a_retired_key_verifies_credentials_but_proves_nothing() {
     access("init", &first).assert_fails(1, &["/proof"]);
     let second = copy_key_file(&fixture, "second");
     assert_eq!(access("init", &second).code, 0);
-    root.run_ok(&node, "user add aida --role teller");
-    let invitation = root.run_ok(&node, "user invite aida").stdout;
+    root.run_ok(&node, "access user add aida --role teller");
+    let invitation = root.run_ok(&node, "access user invite aida").stdout;
     let mut secret = String::new();
     let answers = [invitation.trim(), PASSWORD, PASSWORD];
     aida.run_with_input(&node, "login --invited", &answers, |stderr| {
@@ -195,14 +195,14 @@ fn a_retired_key_verifies_credentials_but_proves_nothing() {
 
     keys(&fixture, &node, "rotate").json();
     let third = copy_key_file(&fixture, "third");
-    root.run_ok(&node, "user list");
+    root.run_ok(&node, "access user list");
     aida.run_ok(&node, "access show");
     aida.run_with_input(&node, "login aida", &[PASSWORD, &totp_code(&secret, 1)], |_| None);
     assert_eq!(statuses_with_proofs_of(&node, &second), [401, 401]);
     assert_eq!(statuses_with_proofs_of(&node, &third), [200, 200]);
     access("recover", &second).assert_fails(1, &["/proof"]);
     assert_eq!(access("recover", &third).code, 0);
-    root.run_ok(&node, "user list");
+    root.run_ok(&node, "access user list");
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn a_rotation_waits_for_the_node_and_resumes_at_any_step() {
     let copy = copy_key_file(&fixture, "copy");
     let rotate = || {
         node.run(&format!(
-            "keys rotate --json --within-seconds 1 --key-file {copy}"
+            "node keys rotate --json --within-seconds 1 --key-file {copy}"
         ))
     };
     let deliver = || {
@@ -293,9 +293,9 @@ fn a_rotation_waits_for_the_node_and_resumes_at_any_step() {
 
     let (address, data) = (node.address.clone(), fixture.path("data").display().to_string());
     drop(node);
-    run(&format!("keys rotate --dir {data} --address {address}")).assert_fails(1, &["KEY-0011"]);
+    run(&format!("node keys rotate --dir {data} --address {address}")).assert_fails(1, &["KEY-0011"]);
     assert_eq!(
-        run(&format!("keys rotate --json --offline --dir {data}")).json()["new_key"],
+        run(&format!("node keys rotate --json --offline --dir {data}")).json()["new_key"],
         4
     );
 }

@@ -19,18 +19,18 @@ fn freezes_limits_screening_monitoring_and_periods_hold_on_every_shard() {
         files.path().join(name).display().to_string()
     };
     node.run_ok(&format!(
-        "screening import {}",
+        "compliance screening import {}",
         write("list.csv", "name\nOrlo Vantrek\n")
     ));
     node.run_ok(&format!(
-        "aml enable --rules {}",
+        "compliance aml enable --rules {}",
         write("rules.toml", "[fan_out]\nmin_counterparties = 2\n")
     ));
-    node.run_ok("limit set --ledger 1 --every-user --daily-count 5");
-    node.run("shard add 1").assert_fails(1, &["a limit per user"]);
-    node.run_ok("limit remove --ledger 1 --every-user");
+    node.run_ok("compliance limit set --ledger 1 --every-user --daily-count 5");
+    node.run("cluster shard add 1").assert_fails(1, &["a limit per user"]);
+    node.run_ok("compliance limit remove --ledger 1 --every-user");
     let ids = Ids::grow(&node);
-    node.run("limit set --ledger 1 --every-user --daily-count 5")
+    node.run("compliance limit set --ledger 1 --every-user --daily-count 5")
         .assert_fails(1, &["a limit per user"]);
     let pay = |transfer: Value| send(&node, "", &[transfer]).remove(0);
 
@@ -42,7 +42,7 @@ fn freezes_limits_screening_monitoring_and_periods_hold_on_every_shard() {
     node.run_ok(&format!("account unfreeze {} --reason lifted", ids.on(2, 1)));
 
     // The account's owner counts its payments, wherever their home is.
-    node.run_ok(&format!("limit set --account {} --daily-count 2", ids.on(1, 1)));
+    node.run_ok(&format!("compliance limit set --account {} --daily-count 2", ids.on(1, 1)));
     let via = |home, credit| {
         with(
             ids.transfer(12, [1, credit], 5),
@@ -55,8 +55,8 @@ fn freezes_limits_screening_monitoring_and_periods_hold_on_every_shard() {
     );
     eventually(|| node.run_ok("case list").stdout.contains("fan_out"));
 
-    node.run_ok("period close now --name first --yes");
-    let period = node.run_ok("period show first --json").json();
+    node.run_ok("ledger period close now --name first --yes");
+    let period = node.run_ok("ledger period show first --json").json();
     let totals = &period["ledgers"][0]["totals"];
     assert_eq!(
         [&totals["debits_posted"], &totals["credits_posted"]],
@@ -83,10 +83,10 @@ fn approvals_and_revocations_hold_on_every_shard() {
         401
     );
     let [approver, _] = ["aida", "timur"].map(|name| {
-        root.run_ok(&node, &format!("user add {name} --role approver"));
+        root.run_ok(&node, &format!("access user add {name} --role approver"));
         let (user, invitation) = (
             CliUser(folder.path().join(name)),
-            root.run_ok(&node, &format!("user invite {name}")).stdout,
+            root.run_ok(&node, &format!("access user invite {name}")).stdout,
         );
         user.run_with_input(
             &node,
@@ -96,7 +96,7 @@ fn approvals_and_revocations_hold_on_every_shard() {
         );
         user
     });
-    root.run_ok(&node, "user add shop --service-account --role accountant");
+    root.run_ok(&node, "access user add shop --service-account --role accountant");
     let (_, created) = node.request(&root.key(), "POST", "/v1/access/keys", &json!({ "name": "shop" }));
     let on_shard_2 = |key: &str| {
         let request = ureq::get(format!("http://{}/v1/ledgers", node.address))
@@ -111,7 +111,7 @@ fn approvals_and_revocations_hold_on_every_shard() {
     };
     let key = created["key"].as_str().unwrap_or_else(|| panic!("{created}"));
     assert!(on_shard_2(key));
-    root.run_ok(&node, "user disable shop");
+    root.run_ok(&node, "access user disable shop");
     assert!(!on_shard_2(key));
 
     let rules = json!({ "enabled": true, "rules": [{ "ledger": 1, "amount_max": "100" }] });
@@ -168,8 +168,8 @@ fn erasure_and_proofs_cover_every_shard() {
         .map(|path| node.get_text(&path).contains("Solvang"))
     };
     assert_eq!(texts(), [true; 2]);
-    assert!(node.run_ok("person export --owner 77").stdout.contains("Solvang"));
-    let erased = node.run_ok("person erase --owner 77 --reference R-1 --now --yes --json");
+    assert!(node.run_ok("privacy person export --owner 77").stdout.contains("Solvang"));
+    let erased = node.run_ok("privacy person erase --owner 77 --reference R-1 --now --yes --json");
     assert_eq!(
         (erased.json()["status"].as_str(), texts()),
         (Some("destroyed"), [false; 2])
@@ -184,7 +184,7 @@ fn erasure_and_proofs_cover_every_shard() {
             .json()
             != json!([])
     });
-    node.run(&format!("audit export --to {}", file("export")))
+    node.run(&format!("audit export --out {}", file("export")))
         .assert_fails(1, &["--shard"]);
     fs::write(file("log.key"), node.run_ok("audit key --shard 1").stdout).unwrap();
     fs::write(
@@ -197,7 +197,7 @@ fn erasure_and_proofs_cover_every_shard() {
         "audit prove {payment} {checkpoint} --out {}",
         file("1.tlog-proof")
     ));
-    node.run_ok(&format!("audit export --shard 1 --to {}", file("export")));
+    node.run_ok(&format!("audit export --shard 1 --out {}", file("export")));
     for evidence in ["1.tlog-proof", "export"] {
         let verified = run(&format!(
             "audit verify {} {checkpoint} --key {}",

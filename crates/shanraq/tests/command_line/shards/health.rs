@@ -91,7 +91,7 @@ fn a_wrong_clock_is_refused_at_the_start_or_named_in_the_list() {
     skewed.child.wait().unwrap();
     let nodes = [0, 1, 2].map(|shard| Node::start(&mut bank.serve(shard)));
     eventually(|| {
-        let list = nodes[0].run("shard list");
+        let list = nodes[0].run("cluster shard list");
         list.code == 2 && list.stdout.contains("NOD-0035")
     });
 }
@@ -101,7 +101,7 @@ fn a_wrong_clock_is_refused_at_the_start_or_named_in_the_list() {
 fn key_commands_and_the_overview_cover_every_shard() {
     let (bank, [first, second, _third], ids) = Processes::start();
     let key_file = bank.path("0/keys");
-    let keys = |action: &str| format!("keys {action} --key-file {}", key_file.display());
+    let keys = |action: &str| format!("node keys {action} --key-file {}", key_file.display());
     eventually(|| first.run(&keys("status")).code == 0);
     first
         .run(&keys("rotate --within-seconds 1"))
@@ -145,13 +145,13 @@ fn the_console_places_a_new_account_by_weight_and_a_submitted_form_keeps_its_id(
             .expect("the form has an id");
         rest.split('"').next().unwrap().parse().unwrap()
     };
-    node.run_ok("shard weight 0 0");
-    node.run_ok("shard weight 1 0");
+    node.run_ok("cluster shard weight 0 0");
+    node.run_ok("cluster shard weight 1 0");
     let id = id_in(&node.get_text("/console/accounts/new"));
     assert_eq!(id >> 88, ids.0[2] >> 88);
 
-    node.run_ok("shard weight 1 1");
-    node.run_ok("shard weight 2 0");
+    node.run_ok("cluster shard weight 1 1");
+    node.run_ok("cluster shard weight 2 0");
     let headers = format!(
         "content-type: application/x-www-form-urlencoded\nsec-fetch-site: same-origin\norigin: http://{}",
         node.address

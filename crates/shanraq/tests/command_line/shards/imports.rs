@@ -49,12 +49,12 @@ fn a_file_is_paid_once_and_in_order_on_its_debtors_shards() {
     std::fs::write(&mapping, MAPPING).unwrap();
     std::fs::write(&file, format!("{FILE}e,C1,C2,1.00,EUR,{due}\n")).unwrap();
     let import = format!(
-        "import --later schedule --mapping {} {}",
+        "payment-file import --later schedule --mapping {} {}",
         mapping.display(),
         file.display()
     );
     node.run_ok(&import);
-    node.run_ok("shard add 3");
+    node.run_ok("cluster shard add 3");
     node.run_ok(&import);
     let balances =
         [0, 1, 2].map(|shard| node.get(&format!("/v1/accounts/{}", ids.on(shard, 2)))["balance"].clone());

@@ -29,7 +29,7 @@ fn only_work_that_needs_a_stopped_shard_is_refused() {
     let list = directory.path().join("list.csv");
     std::fs::write(&list, "name\nOrlo Vantrek\n").unwrap();
     let mut import = first
-        .command(&format!("screening import {}", list.display()))
+        .command(&format!("compliance screening import {}", list.display()))
         .spawn()
         .unwrap();
     eventually(|| first.get("/v1/screening")["rescreening"] == true);

@@ -123,9 +123,9 @@ fn chains_holds_transactions_and_refunds_cross_shards_and_are_reported_once() {
 fn new_ids_follow_the_weights() {
     let node = Node::temporary();
     let ids = Ids::grow(&node);
-    node.run("shard add 4").assert_fails(1, &["the number 3"]);
-    node.run_ok("shard weight 1 3");
-    node.run_ok("shard weight 2 4");
+    node.run("cluster shard add 4").assert_fails(1, &["the number 3"]);
+    node.run_ok("cluster shard weight 1 3");
+    node.run_ok("cluster shard weight 2 4");
     let mut counts = [0_u32; SHARDS];
     for _ in 0..32 {
         for id in node.request("", "POST", "/v1/ids", &json!({ "count": 1_000 })).1["ids"]
@@ -140,7 +140,7 @@ fn new_ids_follow_the_weights() {
         assert!(count.abs_diff(expected) < expected / 10, "{counts:?}");
     }
     let beside = node
-        .run_ok(&format!("shard ids --beside {}", ids.on(1, 1)))
+        .run_ok(&format!("cluster shard ids --beside {}", ids.on(1, 1)))
         .stdout;
     assert_eq!(beside.trim().parse::<u128>().unwrap() >> 88, ids.0[1] >> 88);
 }

@@ -76,7 +76,7 @@ fn other_shards_work_while_one_is_down_and_a_rolled_back_shard_stops() {
     let (keys, list) = (fixture.path("keys"), fixture.path("list"));
     let from = format!("--from {}/shards/1 --key-file {}", fixture.url(), keys.display());
     second.run_ok(&format!(
-        "restore {from} --height 1 --discarded {}",
+        "backup restore {from} --height 1 --discarded {}",
         list.display()
     ));
     assert!(fs::read_to_string(list).unwrap().contains(&ids.on(1, 10)));

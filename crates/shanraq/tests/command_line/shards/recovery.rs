@@ -45,10 +45,10 @@ fn every_copy_has_all_shards_and_a_missing_shard_is_named() {
     earlier.run_ok(&format!("transfer replay {}", file("discarded")));
     assert_eq!(moved(&earlier), "111");
 
-    let copied = run(&format!("migrate --from {} --to {}", file("data"), file("copy")));
+    let copied = run(&format!("node migrate --from {} --to {}", file("data"), file("copy")));
     assert_eq!(copied.code, 0, "{copied:?}");
     assert_eq!(moved(&Node::start_in(&fixture.path("copy"))), "111");
-    let verify = |directory| run(&format!("verify --dir {}", file(directory)));
+    let verify = |directory| run(&format!("node verify --dir {}", file(directory)));
     let verify_archive =
         || fixture.run_backup(&["verify", "--from", &fixture.url(), "--key-file", &file("keys")]);
     let without_bundle = verify_archive();
@@ -74,7 +74,7 @@ fn every_copy_has_all_shards_and_a_missing_shard_is_named() {
     for output in [
         run(&format!("serve --listen 127.0.0.1:0 --dir {}", file("copy"))),
         run(&format!(
-            "migrate --from {} --to {}",
+            "node migrate --from {} --to {}",
             file("copy"),
             file("incomplete")
         )),

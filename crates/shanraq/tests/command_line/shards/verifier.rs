@@ -37,7 +37,7 @@ fn a_set_needs_every_shard_and_a_single_export_names_what_is_missing() {
             });
             fs::write(format!("{}.{what}", path(shard)), output.stdout).unwrap();
         }
-        node.run_ok(&format!("audit export --shard {shard} --to {}", path(shard)));
+        node.run_ok(&format!("audit export --shard {shard} --out {}", path(shard)));
     }
     let verify = |shards: &[usize]| {
         let arguments: Vec<String> = shards

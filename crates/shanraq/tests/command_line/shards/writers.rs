@@ -90,7 +90,7 @@ fn copies_are_refused_and_the_original_restarts_at_a_new_address() {
         let copy = bank.start(1, directory);
         assert_eq!(pay(&copy, number, [1, 0]), "API-0010", "{directory}");
         eventually(|| {
-            let list = first.run("shard list");
+            let list = first.run("cluster shard list");
             list.code == 2 && list.stdout.contains(&format!("REFUSED {}", copy.address))
         });
         assert_eq!(pay(&first, number, [1, 0]), "created", "{directory}");

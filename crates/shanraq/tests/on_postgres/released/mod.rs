@@ -210,7 +210,7 @@ fn assert_table(fixture: &Fixture, table: &str, order: &str, recorded: &str) {
 
 fn verify(data: &Path) -> Value {
     serde_json::from_str(&stdout(&run_checked(
-        shanraq().args(["verify", "--json", "--dir"]).arg(data),
+        shanraq().args(["node", "verify", "--json", "--dir"]).arg(data),
     )))
     .unwrap()
 }

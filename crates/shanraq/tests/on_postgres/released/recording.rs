@@ -126,7 +126,7 @@ url = 'file://{}'
             .map(|name| format!("--timeline {name}"))
             .unwrap_or_default();
         self.run(&format!(
-            "restore {from} {timeline} --key-file kept/keys --to restored {}",
+            "backup restore {from} {timeline} --key-file kept/keys --to restored {}",
             self.key_store_options().join(" ")
         ));
         let node = self.serve("restored", "");
@@ -246,7 +246,7 @@ url = 'file://{}'
         for (shard, trusted) in items(&self.expected["logs"]).iter().enumerate() {
             let export = self.path(&format!("export-{shard}")).display().to_string();
             self.user(node, "auditor")
-                .run_ok(&format!("audit export --shard {shard} --to {export}"));
+                .run_ok(&format!("audit export --shard {shard} --out {export}"));
             self.run(&format!("audit verify {export} {}", command_line(trusted)));
         }
     }

@@ -90,7 +90,7 @@ fn a_restore_to_the_first_timeline_keeps_the_same_restrictions(release: Release)
     let ledger = Recording::named(release, "timeline");
     let recorded = &ledger.expected["earlier_restore"];
     let summaries = ledger.run(&format!(
-        "restore --json --from file://{} --key-file data/keys --to restored {} {}",
+        "backup restore --json --from file://{} --key-file data/keys --to restored {} {}",
         ledger.path("archive").display(),
         command_line(&recorded["arguments"]),
         ledger.key_store_options().join(" ")
@@ -125,8 +125,8 @@ fn killed_shards_finish_their_open_transfers(release: Release) {
         let shards = serve_separate_shards(&ledger);
         ledger.assert_responses(&shards[0]);
         drop(shards);
-        ledger.run("verify --dir data");
-        ledger.run("verify --dir shard-1 --key-file data/keys");
+        ledger.run("node verify --dir data");
+        ledger.run("node verify --dir shard-1 --key-file data/keys");
     }
 }
 

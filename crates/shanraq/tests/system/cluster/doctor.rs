@@ -1,4 +1,4 @@
-//! `shanraq doctor` and the version warnings, on a local cluster.
+//! `shanraq node doctor` and the version warnings, on a local cluster.
 
 use super::Cluster;
 use crate::support::doctor::Report;
@@ -7,7 +7,7 @@ use harness::wait::wait_with_backoff;
 
 pub(super) fn assert_diagnosis(cluster: &Cluster) {
     let report = wait_with_backoff("the doctor finds the cluster healthy", || {
-        let report = Report::of(shanraq().args(["doctor", "--dir"]).arg(cluster.path()));
+        let report = Report::of(shanraq().args(["node", "doctor", "--dir"]).arg(cluster.path()));
         let is_healthy = report.subjects("health", "fail").is_empty();
         is_healthy.then_some(report)
     });

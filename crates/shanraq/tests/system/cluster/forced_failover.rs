@@ -84,7 +84,7 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
     // The home continues alone once a block has not reached the partner.
     assert_eq!(pay(&east, 10, 2)["repeated"], false);
     wait_with_backoff("the home is alone", || {
-        run(&format!("region status --json --dir {directory}"))
+        run(&format!("cluster region status --json --dir {directory}"))
             .stdout
             .contains("\"alone\"")
             .then_some(())
@@ -131,7 +131,7 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
     cluster.wait_for_status("the home is down", |status| status["writer"].is_null());
     chmod("700");
 
-    operate("region failover --to west --accept-loss");
+    operate("cluster region failover --to west --accept-loss");
     assert_eq!(pay(&west, 11, 2)["refused_by"], "compliance");
     assert_eq!(
         pay(&west.with_key(till["key"].as_str().unwrap()), 12, 3)["status"],
@@ -150,7 +150,7 @@ fn a_forced_failover_and_salvage_keep_freezes_and_revocations() {
     operate("cluster start east");
     let rejoined = wait_with_backoff("the region has rejoined", || {
         let output = run(&format!(
-            "region rejoin east --salvage-to {directory}/lost --dir {directory}"
+            "cluster region rejoin east --salvage-to {directory}/lost --dir {directory}"
         ));
         (!output.stderr.contains("too few servers")).then_some(output)
     });

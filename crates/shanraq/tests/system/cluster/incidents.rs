@@ -7,7 +7,7 @@ use harness::wait::wait_with_backoff;
 use serde_json::Value;
 
 impl Cluster {
-    /// Runs `shanraq incident` or `shanraq autoscale`, and returns its JSON. Returns null if it fails.
+    /// Runs `shanraq monitor incident` or `shanraq monitor autoscale`, and returns its JSON. Returns null if it fails.
     pub(super) fn ask_monitor(&self, arguments: &[&str]) -> Value {
         let mut command = harness::binary::shanraq();
         let output = command

@@ -210,7 +210,7 @@ impl Bank {
     }
 
     fn wait_for_regions(&self, state: &str) {
-        let line = format!("region status --json --dir {}", self.cluster.path().display());
+        let line = format!("cluster region status --json --dir {}", self.cluster.path().display());
         wait_with_backoff(state, || {
             run(&line).stdout.contains(&format!("\"{state}\"")).then_some(())
         });
@@ -246,7 +246,7 @@ fn the_tables_of_each_region_equal_the_api_after_a_takeover_and_a_rejoin() {
     bank.operate("cluster kill east");
     bank.cluster
         .wait_for_status("the home is down", |status| status["writer"].is_null());
-    bank.operate("region failover --to west --accept-loss");
+    bank.operate("cluster region failover --to west --accept-loss");
     bank.pay(west, 40..42);
     assert_eq!(bank.wait_for_totals(west, west), surviving + 81);
 
@@ -255,7 +255,7 @@ fn the_tables_of_each_region_equal_the_api_after_a_takeover_and_a_rejoin() {
     bank.wait_for_projection(east, "reports the lost writes", |lag_s, status| {
         lag_s > 5.0 && status.code != 0 && status.stderr.contains("PRJ-0014")
     });
-    bank.operate("region rejoin east --without-salvage");
+    bank.operate("cluster region rejoin east --without-salvage");
     assert_eq!(bank.wait_for_totals(east, west), surviving + 81);
     for region in [east, west] {
         bank.wait_for_projection(region, "is caught up", |lag_s, status| {

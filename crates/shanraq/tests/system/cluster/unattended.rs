@@ -137,7 +137,7 @@ fn read_without_retries(address: &str, key: &str, stop: &AtomicBool) -> std::io:
 impl Cluster {
     fn wait_for_readers(&self, expected: [&str; 2]) {
         wait_with_backoff(&format!("the readers are {expected:?}"), || {
-            let status = self.ask_monitor(&["autoscale", "status"]);
+            let status = self.ask_monitor(&["monitor", "autoscale", "status"]);
             ([&status["readers"][0]["state"], &status["readers"][1]["state"]] == expected).then_some(())
         });
     }
@@ -187,7 +187,7 @@ impl Cluster {
             eprintln!(
                 "{} reads\n{:#}",
                 counts.iter().sum::<u64>(),
-                self.ask_monitor(&["autoscale", "log"])
+                self.ask_monitor(&["monitor", "autoscale", "log"])
             );
             assert!(ramp.is_ok());
             assert_eq!(errors.concat(), [""; 0]);
@@ -216,18 +216,18 @@ impl Cluster {
         let id = escalation["commonLabels"]["incident"].as_str().unwrap();
         self.wait_for_public_status("outage");
         assert_eq!(
-            self.ask_monitor(&["incident", "ack", id])["incident"]["status"],
+            self.ask_monitor(&["monitor", "incident", "ack", id])["incident"]["status"],
             "acknowledged"
         );
         assert_eq!(
-            self.ask_monitor(&["autoscale", "status"])["decision"]["plan"]["rule"],
+            self.ask_monitor(&["monitor", "autoscale", "status"])["decision"]["plan"]["rule"],
             "missing_data"
         );
 
         control_all("start");
         self.wait_for_public_status("operational");
         let details = wait_with_backoff("the downtime is measured", || {
-            Some(self.ask_monitor(&["incident", "show", id]))
+            Some(self.ask_monitor(&["monitor", "incident", "show", id]))
                 .filter(|it| it["firing"] == json!([]) && it["incident"]["downtime_seconds"].is_number())
         });
         eprintln!("{}", details["review"].as_str().unwrap());
@@ -237,7 +237,7 @@ impl Cluster {
                 .unwrap()
                 .contains("escalated, because nobody")
         );
-        let list = self.ask_monitor(&["incident", "list"]);
+        let list = self.ask_monitor(&["monitor", "incident", "list"]);
         assert_eq!(list.as_array().unwrap().len(), 1, "{list:#}");
     }
 }

@@ -1,4 +1,4 @@
-//! `shanraq policy`: shows, tests, explains and applies policies. Every decision comes from
+//! `shanraq access policy`: shows, tests, explains and applies policies. Every decision comes from
 //! [`gateway::evaluator`], as on the node.
 
 mod request;

@@ -100,9 +100,9 @@ mod tests {
     fn the_site_has_every_linked_page_and_no_link_to_source_code() -> Result<()> {
         let site = tempfile::tempdir()?;
         copy_pages(&workspace_root(), site.path())?;
-        let page = fs::read_to_string(site.path().join("docs/requirements.md"))?;
-        assert!(page.contains("](reference/benchmarks.md"));
-        assert!(!page.contains("](../crates/"));
+        let page = fs::read_to_string(site.path().join("docs/development/requirements.md"))?;
+        assert!(page.contains("](../reference/benchmarks.md"));
+        assert!(!page.contains("](../../crates/"));
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Automated checks of the documentation.
 //!
 //! Every relative link must resolve, and every path named in README.md and ARCHITECTURE.md must exist.
-//! `docs/requirements.md` must list every requirement, `docs/reference/errors.md` every error code, and
+//! `docs/development/requirements.md` must list every requirement, `docs/reference/errors.md` every error code, and
 //! `docs/reference/metrics.md` every metric.
 
 mod lists;
@@ -56,11 +56,11 @@ pub fn check() -> Result<()> {
             Err(error) => problems.push(format!("{error:#}")),
         }
     }
-    match read_document(&root, "docs/requirements.md") {
+    match read_document(&root, "docs/development/requirements.md") {
         Ok(text) => problems.extend(
             requirements::problems(&text)
                 .iter()
-                .map(|p| format!("docs/requirements.md: {p}")),
+                .map(|p| format!("docs/development/requirements.md: {p}")),
         ),
         Err(error) => problems.push(format!("{error:#}")),
     }

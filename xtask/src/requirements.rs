@@ -1,4 +1,4 @@
-//! Checks that `docs/requirements.md` lists every requirement with its state. Does no I/O.
+//! Checks that `docs/development/requirements.md` lists every requirement with its state. Does no I/O.
 //!
 //! The document contains tables with the columns `id`, `state` and `shown by`, and possibly others. A row may
 //! cover several ids, as in `C1-C2` or `G5, G8`. The state is `works`, `partly` or `missing`. Unless it is

@@ -59,10 +59,9 @@ pub fn advisories(options: &AdvisoryOptions) -> Result<()> {
 pub fn sbom(options: &SbomOptions) -> Result<()> {
     let out = options.out.clone();
     let out = out.unwrap_or_else(|| target_folder().join("shanraq.cdx.json"));
-    let mut sbom: Value = serde_json::from_str(&generate_sbom()?)?;
+    let sbom: Value = serde_json::from_str(&generate_sbom()?)?;
     let missing = missing_from_sbom(&sbom, &binary_dependencies()?);
     ensure!(missing.is_empty(), "the SBOM is missing {}", missing.join(", "));
-    set_release(&mut sbom["metadata"]["component"], metrics::RELEASE);
     let text = serde_json::to_string_pretty(&sbom)? + "\n";
     fs::write(&out, text).with_context(|| format!("cannot write {}", out.display()))?;
     println!("{}", out.display());
@@ -95,16 +94,6 @@ fn generate_sbom() -> Result<String> {
     }
     result?;
     Ok(text?.replace(&format!("file://{}", workspace_root().display()), "file://"))
-}
-
-/// Gives a component and its parts the release's number. The crate's own version is that of the first release.
-fn set_release(component: &mut Value, release: &str) {
-    component["version"] = release.into();
-    component["purl"] = format!("pkg:generic/shanraq@{release}").into();
-    let parts = component.get_mut("components").and_then(Value::as_array_mut);
-    for part in parts.into_iter().flatten() {
-        set_release(part, release);
-    }
 }
 
 /// The folders of the workspace's crates.
@@ -160,15 +149,5 @@ mod tests {
         let expected = ["shanraq@0.1.0", "tokio@1.2.4", "bytes@1.0.0"].map(str::to_owned);
         let missing = missing_from_sbom(&serde_json::from_str(sbom).unwrap(), &expected.into());
         assert_eq!(missing, ["tokio@1.2.4"]);
-    }
-
-    #[test]
-    fn the_product_has_the_number_of_the_release_instead_of_the_crate() {
-        let mut product = serde_json::json!({"version": "0.1.0", "purl": "pkg:cargo/shanraq@0.1.0",
-            "components": [{"version": "0.1.0", "purl": "pkg:cargo/shanraq@0.1.0#src/main.rs"}]});
-        set_release(&mut product, "0.5.0");
-        assert_eq!(product["purl"], "pkg:generic/shanraq@0.5.0");
-        assert_eq!(product["components"][0]["version"], "0.5.0");
-        assert!(!product.to_string().contains("0.1.0"), "{product}");
     }
 }

@@ -250,7 +250,16 @@ fn every_line_reaches_the_store_exactly_once_despite_store_and_shipper_failures(
     assert!(documents_of("patroni").all(|it| it["log.level"] == "warn" && it["host.name"] == "h1"));
     let text = documents_of("postgres").next().unwrap().to_string();
     assert!(text.contains("23505") && !text.contains("4711"), "{text}");
-    let warnings = host.run_ok(&["monitor", "logs", "--dir", ".", "--service", "shipper", "--level", "warn"]);
+    let warnings = host.run_ok(&[
+        "monitor",
+        "logs",
+        "--dir",
+        ".",
+        "--service",
+        "shipper",
+        "--level",
+        "warn",
+    ]);
     assert!(
         warnings.contains("LOG-0001") && warnings.contains("LOG-0002"),
         "{warnings}"

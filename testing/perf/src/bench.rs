@@ -311,7 +311,14 @@ fn run_shanraq(
 ) -> Result<WorkloadResult> {
     let mut bench = binary::isolated(binary);
     bench
-        .args(["tools", "bench", "--json", "--workload", workload.name, "--directory"])
+        .args([
+            "tools",
+            "bench",
+            "--json",
+            "--workload",
+            workload.name,
+            "--directory",
+        ])
         .arg(folder);
     let transfers = options.transfers * workload.multiplier;
     bench

@@ -132,7 +132,8 @@ fn measure_catch_up(cluster: &Cluster) -> Result<Duration> {
     }
     let address = format!("{writer}:7400");
     let bench_args = [
-        "tools", "bench",
+        "tools",
+        "bench",
         "--workload=batch",
         "--transfers",
         MISSED_TRANSFERS,

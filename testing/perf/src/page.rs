@@ -153,7 +153,9 @@ impl Runner<'_> {
 
     fn bench(&self, arguments: &str) -> Command {
         let mut command = binary::isolated(&self.binary);
-        command.args(["tools", "bench", "--json", "--directory"]).arg(self.folder);
+        command
+            .args(["tools", "bench", "--json", "--directory"])
+            .arg(self.folder);
         command.args(arguments.split(' '));
         if arguments.contains("real-payments") {
             self.add_lists(&mut command);
@@ -166,7 +168,9 @@ impl Runner<'_> {
         if binary::supplied().is_none() {
             command.arg("--binary").arg(&self.binary);
         }
-        command.args(["tools", "bench", "--json"]).args(arguments.split(' '));
+        command
+            .args(["tools", "bench", "--json"])
+            .args(arguments.split(' '));
         if arguments.contains("--sustained") {
             self.add_lists(command.arg("--"));
         }

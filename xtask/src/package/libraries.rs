@@ -6,7 +6,6 @@ use std::path::Path;
 use std::process::Command;
 use tooling::process::{run, target_folder, workspace_root};
 
-/// The libraries keep the crates' version, so that whatever depends on them still resolves.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The Rust client, and what it is compiled from. Its crates inherit settings from the root manifest.
 const RUST_SOURCES: &str = "Cargo.toml LICENSE NOTICE crates/shanraq-client crates/shanraq-connect crates/shanraq-ledger \

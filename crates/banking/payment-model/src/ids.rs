@@ -171,15 +171,7 @@ pub fn file_reference(initiator: &str, message_id: &str) -> u64 {
 
 /// SHA-256 in hexadecimal.
 pub fn sha256_hex(bytes: &[u8]) -> String {
-    use std::fmt::Write;
-    let hash = aws_lc_rs::digest::digest(&SHA256, bytes);
-    hash.as_ref()
-        .iter()
-        .fold(String::with_capacity(64), |mut hex, byte| {
-            // Writing to a String cannot fail.
-            let _ = write!(hex, "{byte:02x}");
-            hex
-        })
+    data_encoding::HEXLOWER.encode(aws_lc_rs::digest::digest(&SHA256, bytes).as_ref())
 }
 
 #[cfg(test)]

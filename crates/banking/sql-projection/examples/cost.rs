@@ -6,8 +6,6 @@
 //! With `catch-up [TRANSFERS] [ACCOUNTS] [retention]`, it writes the journal first, at 100,000 transfers per second of ledger
 //! time. It then projects that journal row by row and by whole partitions of 40 seconds, and prints the cost of each.
 
-extern crate projection as sql_projection;
-
 use harness::postgres::{Options, SUPERUSER, Servers};
 use journal::{Draft, Journal, LocalJournal, LocalOptions, Term, WriterId};
 use ledger::{

@@ -1,6 +1,4 @@
-//! The integration tests of `projection`, in one binary so that they are linked once.
-
-extern crate projection as sql_projection;
+//! The integration tests of `sql-projection`, in one binary so that they are linked once.
 
 mod common;
 mod histories;

@@ -184,12 +184,7 @@ fn log_reload(result: Result<(), FileFault>) {
 #[derive(Clone, Debug, Default, Args)]
 pub struct TlsArgs {
     /// CA bundle (PEM) to trust for https://HOST:PORT addresses. Default: the system trust store.
-    #[arg(
-        long,
-        global = true,
-        env = "SHANRAQ_CA_FILE",
-        value_name = "FILE"
-    )]
+    #[arg(long, global = true, env = "SHANRAQ_CA_FILE", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
     /// Client certificate (PEM).
     #[arg(long, global = true, env = "SHANRAQ_CERTIFICATE", value_name = "FILE")]

@@ -134,7 +134,8 @@ fn endpoint_with_new_key(server: &BenchServer) -> Result<ServerEndpoint> {
         Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     };
     run_cli(&[
-        "access", "user",
+        "access",
+        "user",
         "add",
         "flood",
         "--service-account",

@@ -87,7 +87,8 @@ impl GrpcPort {
         let page = page.map_err(port_error)?;
         let answered = page.next_page.parse::<usize>().ok();
         let answered = answered.filter(|count| *count <= values.len());
-        let answered = answered.ok_or_else(|| port_error(anyhow::anyhow!("the node did not answer a batch of queries")))?;
+        let answered = answered
+            .ok_or_else(|| port_error(anyhow::anyhow!("the node did not answer a batch of queries")))?;
         for stored in page.transfers.into_iter().filter(|stored| !stored.expired) {
             visit(stored_transfer_from_wire(stored)?);
         }

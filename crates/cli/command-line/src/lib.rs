@@ -186,7 +186,11 @@ mod tests {
         for (group, options, command) in [
             ("access", "--address A --json", "user list"),
             ("account", "--currency EUR --address A", "statement 1"),
-            ("backup", "--json --region R", "restore --from A --to D --key-file K"),
+            (
+                "backup",
+                "--json --region R",
+                "restore --from A --to D --key-file K",
+            ),
         ] {
             assert_eq!(
                 parse(&format!("shanraq {group} {options} {command}")),

@@ -1,8 +1,6 @@
 //! Tests live settings against a real etcd: concurrent changes, how nodes apply them, and resilience to
 //! invalid documents and etcd outages.
 
-extern crate configuration as live_settings;
-
 use etcd::proto::TxnRequest;
 use etcd::{Client, put};
 use harness::etcd::Servers;

@@ -1,6 +1,4 @@
-//! The integration tests of `sentinel`, in one binary so that they are linked once.
-
-extern crate sentinel as postgres_failover;
+//! The integration tests of `postgres-failover`, in one binary so that they are linked once.
 
 mod fence;
 mod keys;

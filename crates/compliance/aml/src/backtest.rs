@@ -70,10 +70,6 @@ impl Backtest {
         let mut alert_count = 0;
         let mut rules = Vec::new();
         for (rule, tally) in Rule::ALL.into_iter().zip(self.tallies) {
-            // The command line of earlier releases cannot read a report that names this rule.
-            if rule == Rule::Sum && !tally.enabled {
-                continue;
-            }
             flagged_accounts.extend(&tally.flagged_accounts);
             alert_count += tally.alerts;
             rules.push(RuleReport {

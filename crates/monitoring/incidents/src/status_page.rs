@@ -5,7 +5,7 @@ use crate::incident::{Incident, Maintenance};
 use crate::records::Records;
 use jiff::civil::Date;
 use jiff::{SignedDuration, Timestamp};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -115,7 +115,7 @@ impl StatusPage<'_> {
         })
     }
 
-    fn html(&self) -> Markup {
+    fn html(&self) -> Html {
         let (status, sentence) = self.status();
         html! {
             (DOCTYPE)
@@ -127,7 +127,7 @@ impl StatusPage<'_> {
                     meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
                     title { (self.title) }
                     link rel="alternate" type="application/atom+xml" href="feed.atom";
-                    style { (PreEscaped(STYLE)) }
+                    style { (Html::from_already_escaped_const(STYLE)) }
                 }
                 body { main {
                     h1 { (self.title) }
@@ -152,13 +152,13 @@ impl StatusPage<'_> {
         }
     }
 
-    fn atom(&self) -> Markup {
+    fn atom(&self) -> Html {
         let entry = |id: String, title: String, at: Timestamp, text: &str| {
             html! { entry { id { "urn:shanraq:status:" (id) } title { (title) } updated { (format!("{at:.0}")) } content type="text" { (text) } } }
         };
         let feed_id = self.records.begin().map_or(0, Timestamp::as_millisecond);
         html! {
-            (PreEscaped("<?xml version=\"1.0\" encoding=\"utf-8\"?>\n"))
+            (Html::from_already_escaped_const("<?xml version=\"1.0\" encoding=\"utf-8\"?>\n"))
             feed xmlns="http://www.w3.org/2005/Atom" {
                 id { "urn:shanraq:status:" (feed_id) }
                 title { (self.title) }
@@ -190,7 +190,7 @@ fn public_id(incident: &Incident) -> &str {
     &incident.id[2..]
 }
 
-fn incident_section(incident: &Incident) -> Markup {
+fn incident_section(incident: &Incident) -> Html {
     html! {
         section id=(public_id(incident)) {
             h3 { "Incident of " (time(incident.opened)) }
@@ -200,7 +200,7 @@ fn incident_section(incident: &Incident) -> Markup {
     }
 }
 
-fn day_bar(day: &Day) -> Markup {
+fn day_bar(day: &Day) -> Html {
     let uptime = uptime(&[*day]);
     let class = match uptime {
         None => "unknown",
@@ -229,6 +229,6 @@ fn plain_time(at: Timestamp) -> String {
     at.strftime("%-d %b %Y, %H:%M UTC").to_string()
 }
 
-fn time(at: Timestamp) -> Markup {
+fn time(at: Timestamp) -> Html {
     html! { time datetime=(format!("{at:.0}")) { (plain_time(at)) } }
 }

@@ -2,7 +2,7 @@
 
 use crate::visitor::Visitor;
 use jiff::{Timestamp, ZonedDateTime};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Converts nanoseconds since 1970. A time beyond the calendar's range becomes its last instant.
 pub(crate) fn timestamp(nanoseconds: u128) -> Timestamp {
@@ -52,16 +52,16 @@ impl Visitor {
     }
 
     /// A `time` element for nanoseconds since 1970: `27 Dec 2026, 14:05`.
-    pub(crate) fn time(&self, nanoseconds: impl Into<u128>) -> Markup {
+    pub(crate) fn time(&self, nanoseconds: impl Into<u128>) -> Html {
         self.time_as(nanoseconds.into(), "%H:%M")
     }
 
     /// Like [`Self::time`], with seconds.
-    pub(crate) fn precise_time(&self, nanoseconds: u128) -> Markup {
+    pub(crate) fn precise_time(&self, nanoseconds: u128) -> Html {
         self.time_as(nanoseconds, "%T")
     }
 
-    fn time_as(&self, nanoseconds: u128, clock_format: &str) -> Markup {
+    fn time_as(&self, nanoseconds: u128, clock_format: &str) -> Html {
         let time = timestamp(nanoseconds);
         let local = self.local_time(nanoseconds);
         html! {

@@ -9,8 +9,8 @@ use crate::{
     setup, webhooks,
 };
 use axum::http::{StatusCode, header};
-use axum::response::{Html, IntoResponse, Redirect, Response};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use axum::response::{IntoResponse, Redirect, Response};
+use maud::{DOCTYPE, Html, html};
 
 pub(crate) const HOME: &str = "/console/";
 
@@ -92,7 +92,7 @@ impl Theme {
 
 impl Visitor {
     /// A whole page. `title` becomes its `h1`, and the elements of `content` are stacked below it.
-    pub(crate) fn page(&self, title: &str, content: Markup) -> Response {
+    pub(crate) fn page(&self, title: &str, content: Html) -> Response {
         let document = html! {
             (DOCTYPE)
             html lang=(self.language.tag()) data-theme=(self.theme.name()) {
@@ -107,7 +107,7 @@ impl Visitor {
                 body {
                     header.sidebar {
                         a.skip href="#content" { (t!(self, "skip-to-content")) }
-                        a.brand href=(HOME) { (PreEscaped(assets::ICON)) "Shanraq" }
+                        a.brand href=(HOME) { (Html::from_already_escaped_const(assets::ICON)) "Shanraq" }
                         button.menu type="button" popovertarget="navigation" { (t!(self, "menu")) }
                         (menu::sidebar(self))
                     }
@@ -127,7 +127,7 @@ impl Visitor {
         };
         (
             [(header::CONTENT_SECURITY_POLICY, SECURITY_POLICY)],
-            Html(document.into_string()),
+            axum::response::Html(document.into_string()),
         )
             .into_response()
     }
@@ -154,7 +154,7 @@ impl Visitor {
     }
 }
 
-fn search_box(v: &Visitor) -> Markup {
+fn search_box(v: &Visitor) -> Html {
     let label = t!(v, "search-everything");
     html! {
         @if v.can("searchAccounts") {
@@ -167,7 +167,7 @@ fn search_box(v: &Visitor) -> Markup {
     }
 }
 
-fn identity(v: &Visitor) -> Markup {
+fn identity(v: &Visitor) -> Html {
     html! {
         @if let Some(name) = v.me["name"].as_str() {
             form.identity method="post" action="/console/logout" {
@@ -178,7 +178,7 @@ fn identity(v: &Visitor) -> Markup {
     }
 }
 
-fn footer(v: &Visitor) -> Markup {
+fn footer(v: &Visitor) -> Html {
     html! {
         footer {
             form method="post" action="/console/preferences" {

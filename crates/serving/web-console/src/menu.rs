@@ -5,7 +5,7 @@ use crate::json::Json as _;
 use crate::layout::{HOME, NavItem, navigation_items, section_of};
 use crate::setup;
 use crate::visitor::Visitor;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 struct Entry {
     /// The key of its message. An entry with one listed page takes that page's label instead.
@@ -57,7 +57,7 @@ impl Entry {
     }
 }
 
-pub(crate) fn sidebar(v: &Visitor) -> Markup {
+pub(crate) fn sidebar(v: &Visitor) -> Html {
     html! {
         nav id="navigation" popover aria-label=(t!(v, "menu")) {
             ul {
@@ -77,7 +77,7 @@ pub(crate) fn sidebar(v: &Visitor) -> Markup {
 }
 
 /// The pages of the current entry, if it has several.
-pub(crate) fn tabs(v: &Visitor) -> Markup {
+pub(crate) fn tabs(v: &Visitor) -> Html {
     let Some(entry) = ENTRIES.iter().find(|entry| entry.is_current(v)) else {
         return html! {};
     };

@@ -6,7 +6,7 @@ use crate::visitor::{Visitor, json_body};
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use data_encoding::BASE64;
-use maud::{Markup, html};
+use maud::{Html, html};
 use multer::{Constraints, Multipart, SizeLimit};
 use serde_json::{Value, json};
 
@@ -45,7 +45,7 @@ impl Upload {
     }
 
     /// The fields that carry the file from a preview to its confirmation.
-    pub(crate) fn carried(&self) -> Markup {
+    pub(crate) fn carried(&self) -> Html {
         html! {
             (crate::ui::hidden("content", &BASE64.encode(&self.file)))
             (crate::ui::hidden("encoding", self.fields.get("encoding")))
@@ -89,12 +89,12 @@ impl Upload {
 }
 
 /// The choice of a text file's encoding.
-pub(crate) fn encoding_field(v: &Visitor) -> Markup {
+pub(crate) fn encoding_field(v: &Visitor) -> Html {
     encoding_field_with(v, &[("", "Unicode")])
 }
 
 /// Lists the choices `first`, and then the code pages, each with letters that identify it in any language.
-pub(crate) fn encoding_field_with(v: &Visitor, first: &[(&str, &str)]) -> Markup {
+pub(crate) fn encoding_field_with(v: &Visitor, first: &[(&str, &str)]) -> Html {
     let code_pages = [
         ("windows-1250", "Windows-1250 (Ł ř ő)"),
         ("windows-1251", "Windows-1251 (Ж я ї)"),
@@ -110,7 +110,7 @@ pub(crate) fn encoding_field_with(v: &Visitor, first: &[(&str, &str)]) -> Markup
 }
 
 /// Like [`crate::ui::form`], for a form with a file.
-pub(crate) fn form(v: &Visitor, action: &str, fields: Markup) -> Markup {
+pub(crate) fn form(v: &Visitor, action: &str, fields: Html) -> Html {
     html! {
         form method="post" action=(action) enctype="multipart/form-data" {
             fieldset.stack disabled[v.is_stale()] { (fields) }

@@ -8,10 +8,10 @@ use crate::visitor::Visitor;
 use axum::extract::{FromRequest as _, Request};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Tells the script which form to post again after Back or a reload. Posting it must change nothing.
-pub(crate) fn marker(form: &Params) -> Markup {
+pub(crate) fn marker(form: &Params) -> Html {
     let encoded = form_urlencoded::Serializer::new(String::new())
         .extend_pairs(form.iter())
         .finish();

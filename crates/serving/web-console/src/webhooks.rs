@@ -9,7 +9,7 @@ use crate::visitor::Visitor;
 use axum::Router;
 use axum::extract::Path;
 use axum::response::{IntoResponse, Redirect};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 const PATH: &str = "/console/webhooks";
@@ -26,7 +26,7 @@ pub(crate) fn routes() -> Router {
         .route("/console/webhooks/{id}", get(show).merge(post(send_test)))
 }
 
-fn state_badge(v: &Visitor, webhook: &Value) -> Markup {
+fn state_badge(v: &Visitor, webhook: &Value) -> Html {
     let (tone, label) = match webhook.text("state") {
         "active" => (Tone::Good, "webhooks-active"),
         "disabled" => (Tone::Bad, "webhooks-disabled"),
@@ -83,7 +83,7 @@ async fn show(v: Visitor, Path(id): Path<String>) -> PageResult {
     Ok(v.page(&t!(v, "webhooks-title", id = webhook.text("id")), body))
 }
 
-fn delivery_log(v: &Visitor, attempts: &[Value]) -> Markup {
+fn delivery_log(v: &Visitor, attempts: &[Value]) -> Html {
     let title = t!(v, "webhooks-log");
     let head = html! {
         th { (t!(v, "webhooks-time")) }

@@ -261,7 +261,15 @@ fn a_restored_ledger_continues_under_a_new_origin_instead_of_forking() {
     drop(original);
 
     let mut restore = shanraq();
-    restore.args(["backup", "restore", "--from", &url, "--after-transfer", "5", "--key-file"]);
+    restore.args([
+        "backup",
+        "restore",
+        "--from",
+        &url,
+        "--after-transfer",
+        "5",
+        "--key-file",
+    ]);
     run_checked(
         restore
             .arg(path("original/keys"))

@@ -74,7 +74,8 @@ fn only_the_banks_own_date_of_birth_dismisses_a_hit() {
     let bank = &mut Bank::start(2);
     let name = "Oska Vrenholt";
     let list = bank.write("born.csv", &format!("name,date_of_birth\n{name},1954-03-02\n"));
-    bank.admin.run_ok(&format!("compliance screening import --name born {list}"));
+    bank.admin
+        .run_ok(&format!("compliance screening import --name born {list}"));
     let open = |bank: &mut Bank, metadata: Value| {
         let id = bank.id_beside(bank.own_accounts()[2]);
         bank.post(
@@ -91,7 +92,8 @@ fn only_the_banks_own_date_of_birth_dismisses_a_hit() {
     let mut frozen = vec![open(bank, younger.clone())];
     bank.change("PUT", "/v1/screening", &json!({ "dismiss_by_birth_date": true }));
     bank.write("born.csv", &format!("name,date_of_birth\n{name},1920-03-02\n"));
-    bank.admin.run_ok(&format!("compliance screening import --name born {list}"));
+    bank.admin
+        .run_ok(&format!("compliance screening import --name born {list}"));
     frozen.extend(
         [
             json!({ "name": name }),

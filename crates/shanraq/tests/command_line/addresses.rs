@@ -24,8 +24,11 @@ fn a_node_listens_on_a_host_name_and_is_found_through_the_environment() {
     let node = Node::start_with_log(&mut command, &dir.path().join("log"));
     assert!(node.address.starts_with("127.0.0.1:"), "{}", node.address);
     node.run_ok("ledger trial-balance");
-    let bad_address =
-        CommandOutput::capture(shanraq().args(["ledger", "trial-balance"]).env("SHANRAQ_ADDRESS", "nowhere"));
+    let bad_address = CommandOutput::capture(
+        shanraq()
+            .args(["ledger", "trial-balance"])
+            .env("SHANRAQ_ADDRESS", "nowhere"),
+    );
     bad_address.assert_fails(1, &["\"nowhere\" has no port"]);
 }
 

@@ -311,7 +311,11 @@ fn explain_rest_unary_grpc_and_submit_decide_alike() {
                 random.random_range(0..USERS.len()),
                 TestRequest::random(&mut random),
             );
-            let line = format!("access policy explain {} {}", USERS[user], request.explain_arguments());
+            let line = format!(
+                "access policy explain {} {}",
+                USERS[user],
+                request.explain_arguments()
+            );
             let explained = CommandOutput::capture(&mut root.command(&node, &line));
             assert!(matches!(explained.code, 0 | 2), "{explained:#?}");
             let expected = explained.code == 0;

@@ -93,7 +93,8 @@ impl ArchiveFixture {
     pub fn serve_restored(&self, args: &[&str]) -> Node {
         let mut command = shanraq();
         command.args([
-            "backup", "restore",
+            "backup",
+            "restore",
             "--serve",
             "--json",
             "--from",
@@ -229,7 +230,15 @@ fn two_of_three_key_shares_and_the_archive_are_enough_to_restore() {
     fs::write(settings.join("owner"), "a password").expect("the file is written");
     let mut command = shanraq();
     command.current_dir(fixture.path(".")).args([
-        "backup", "keep", "--json", "--shares", "3", "--threshold", "2", "--to", "archive",
+        "backup",
+        "bundle",
+        "--json",
+        "--shares",
+        "3",
+        "--threshold",
+        "2",
+        "--to",
+        "archive",
     ]);
     command
         .arg("--key-file")
@@ -353,7 +362,7 @@ fn a_bundle_is_rejected_unless_its_keys_decrypt_the_whole_archive() {
 
     let create_bundle = |keys: &str| {
         fixture.run_backup(&[
-            "keep",
+            "bundle",
             "--json",
             "--to",
             &fixture.url(),
@@ -378,7 +387,7 @@ fn a_bundle_follows_symbolic_links_and_refuses_broken_ones() {
     symlink(fixture.path("vault"), fixture.path("site/secrets")).expect("the link is created");
     let create_bundle = || {
         let mut command = shanraq();
-        command.args(["backup", "keep", "--json", "--to", &fixture.url(), "--key-file"]);
+        command.args(["backup", "bundle", "--json", "--to", &fixture.url(), "--key-file"]);
         CommandOutput::capture(
             command
                 .arg(fixture.path("keys"))
@@ -500,7 +509,8 @@ fn a_key_that_was_revoked_after_the_target_stays_revoked() {
     let mut revoke = shanraq();
     revoke
         .args([
-            "access", "key",
+            "access",
+            "key",
             "revoke",
             "--json",
             kept["id"].as_str().expect("the id is a string"),

@@ -75,7 +75,11 @@ fn lists_freezes_breaks_and_periods_survive_a_restore() {
         ],
         [1, 0]
     );
-    assert_eq!(node.run("ledger reconcile reset --account 1").code, 1, "it needs --yes");
+    assert_eq!(
+        node.run("ledger reconcile reset --account 1").code,
+        1,
+        "it needs --yes"
+    );
     node.run_ok("ledger reconcile reset --account 1 --yes");
     let again: Value = serde_json::from_str(&node.run(&format!("{import} --json")).stdout).unwrap();
     assert_eq!(again[0]["statements_already_imported"], 0);
@@ -158,7 +162,10 @@ fn the_offline_forms_print_one_line_per_input() {
         "name1,name2\nAcme Ltd,ACME LIMITED\nAcme Ltd,Borealis Ltd\n",
     );
     assert_eq!(
-        lines(format!("compliance screening compare --pairs {pairs} --json"), "match"),
+        lines(
+            format!("compliance screening compare --pairs {pairs} --json"),
+            "match"
+        ),
         [true, false]
     );
 }

@@ -234,7 +234,12 @@ impl TestLedger {
         self.check_new_node();
         self.check_restore(random.random_range(1..=TRANSFERS), restorable, random);
 
-        for args in ["list --from", "status --from", "points --from", "expire --from"] {
+        for args in [
+            "list --from",
+            "status --from",
+            "base-backups --from",
+            "expire --from",
+        ] {
             self.backup(args).json();
         }
         for args in [

@@ -85,7 +85,14 @@ fn discarded_requests_are_replayed_exactly_once() {
     let args = ["--after-transfer", "3", "--discarded", list_name];
     // Without --to, only the list is written.
     let mut list_only = shanraq();
-    list_only.args(["backup", "restore", "--json", "--from", &fixture.url(), "--key-file"]);
+    list_only.args([
+        "backup",
+        "restore",
+        "--json",
+        "--from",
+        &fixture.url(),
+        "--key-file",
+    ]);
     let listed = CommandOutput::capture(list_only.arg(fixture.path("keys")).args(args)).json();
     assert_eq!(listed[0]["left_out_transfers"], 8, "{listed}");
     fixture

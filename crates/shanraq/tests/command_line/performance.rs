@@ -23,7 +23,10 @@ fn a_benchmark_can_be_repeated_on_one_ledger() {
 #[ignore = "slow: runs the binary"]
 fn single_requests_book_every_transfer_and_report_their_traffic() {
     for workload in ["rest --tls on", "unary"] {
-        let report = run(&format!("tools bench --json --workload {workload} --transfers 100")).json();
+        let report = run(&format!(
+            "tools bench --json --workload {workload} --transfers 100"
+        ))
+        .json();
         assert_eq!(
             (&report["transfers"], &report["errors"]),
             (&100.into(), &0.into())

@@ -78,7 +78,11 @@ fn no_restore_brings_erased_text_back_or_destroys_a_key_and_proofs_still_verify(
         "audit prove 1 {checkpoint} --out {}",
         file("1.tlog-proof")
     ));
-    assert!(node.run_ok("privacy person export --owner 77").stdout.contains("Solvang"));
+    assert!(
+        node.run_ok("privacy person export --owner 77")
+            .stdout
+            .contains("Solvang")
+    );
     node.run("privacy person erase --owner 77 --reference R-1")
         .assert_fails(1, &["--yes", "1 of them are shared"]);
     assert_eq!(node.run_ok(ERASE).json()["status"], "destroyed");
@@ -126,7 +130,8 @@ fn no_restore_brings_erased_text_back_or_destroys_a_key_and_proofs_still_verify(
     assert_eq!(node.run(&erase_other).code, 2);
     let mut drill = shanraq();
     drill.args([
-        "node", "drill",
+        "node",
+        "drill",
         "run",
         "--config",
         &file("node.toml"),

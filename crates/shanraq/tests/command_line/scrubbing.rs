@@ -87,7 +87,7 @@ fn the_node_reports_keys_that_the_newest_bundle_lacks() {
     };
     let create_bundle = || {
         fixture
-            .run_backup(&["keep", "--json", "--to", &fixture.url(), "--key-file", &keys])
+            .run_backup(&["bundle", "--json", "--to", &fixture.url(), "--key-file", &keys])
             .json()
     };
     expect_missing_keys(1.0);

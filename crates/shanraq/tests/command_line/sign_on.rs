@@ -30,14 +30,18 @@ fn users_log_in_through_a_configured_identity_provider() {
     };
     let keys = data.join("keys").display().to_string();
     run_ok(&root_key, &["access", "init", "--key-file", &keys]);
-    run_ok(&root_key, &["access", "user", "add", "anna@bank", "--role", "teller"]);
+    run_ok(
+        &root_key,
+        &["access", "user", "add", "anna@bank", "--role", "teller"],
+    );
 
     let secret = folder.path().join("secret");
     std::fs::write(&secret, "one more secret of at least 32 letters\n").expect("the file is written");
     let secret = secret.display().to_string();
     let redirect = format!("http://{}/login/bank/back", node.address);
     let set_args = [
-        "access", "issuer",
+        "access",
+        "issuer",
         "set",
         "bank",
         "--url",

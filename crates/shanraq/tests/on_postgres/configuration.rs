@@ -40,7 +40,14 @@ impl Operator {
     }
 
     fn set_config(&self, args: &[&str]) -> (Option<i32>, Value) {
-        let common_args = ["--reason", "a test", "--author", "tester@here", "--wait-seconds", "60"];
+        let common_args = [
+            "--reason",
+            "a test",
+            "--author",
+            "tester@here",
+            "--wait-seconds",
+            "60",
+        ];
         self.run_json(&[&["config", "set"], args, &common_args].concat())
     }
 

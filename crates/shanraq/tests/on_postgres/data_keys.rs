@@ -54,7 +54,14 @@ fn members_and_projections_follow_a_rotation_without_a_restart() {
         .unwrap();
     wait_for("the writer has retired key 1", || {
         let mut status = shanraq();
-        status.args(["node", "keys", "status", "--address", &writer.address, "--key-file"]);
+        status.args([
+            "node",
+            "keys",
+            "status",
+            "--address",
+            &writer.address,
+            "--key-file",
+        ]);
         status
             .arg(fixture.path("keys"))
             .output()

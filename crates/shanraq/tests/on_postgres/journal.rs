@@ -85,7 +85,9 @@ fn journal_maintain_reports_partitions_and_transaction_id_age() {
     let fixture = Fixture::start(0);
     let maintain = |arguments: &[&str]| {
         let mut command = shanraq();
-        command.args(["node", "journal", "maintain", "--json"]).args(arguments);
+        command
+            .args(["node", "journal", "maintain", "--json"])
+            .args(arguments);
         let report = stdout(&run_checked(
             command
                 .arg("--password-file")

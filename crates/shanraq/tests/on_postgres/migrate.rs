@@ -13,7 +13,8 @@ use std::process::{Command, Stdio};
 fn migrate_command(fixture: &Fixture, from: &str, to: &str, extra_args: &[&str]) -> Command {
     let mut command = shanraq();
     command.args([
-        "node", "migrate",
+        "node",
+        "migrate",
         "--json",
         "--from",
         from,
@@ -50,7 +51,11 @@ fn expect_failure(command: &mut Command) -> String {
 }
 
 fn verify_report(directory: &Path) -> Value {
-    run_json(shanraq().args(["node", "verify", "--json", "--dir"]).arg(directory))
+    run_json(
+        shanraq()
+            .args(["node", "verify", "--json", "--dir"])
+            .arg(directory),
+    )
 }
 
 fn path_str(path: &Path) -> &str {
@@ -164,7 +169,8 @@ fn a_ledger_is_restored_from_its_archive_into_postgresql_to_a_chosen_transfer() 
     run_checked(&mut create);
     let mut restore = shanraq();
     restore.args([
-        "backup", "restore",
+        "backup",
+        "restore",
         "--json",
         "--from",
         &archive,
@@ -267,7 +273,8 @@ fn invalid_migrations_are_rejected_with_the_reason() {
     // With different keys, the encrypted data could never be read again.
     let other_keys = fixture.path("other-keys");
     let _ = run_checked(shanraq().args([
-        "node", "migrate",
+        "node",
+        "migrate",
         "--from",
         path_str(&embedded),
         "--to",

@@ -126,7 +126,10 @@ fn a_pruned_ledger_keeps_its_history_and_pays_without_its_archives() {
     assert_eq!(first_events(&node, 50), events);
     node.run_ok(&format!("audit prove 101 --out {}", path("proof")));
     node.run_ok(&format!("audit export --out {}", path("export")));
-    node.run_ok(&format!("ledger export --anonymized --out {}", path("anonymized")));
+    node.run_ok(&format!(
+        "ledger export --anonymized --out {}",
+        path("anonymized")
+    ));
     wait_until("the first archive is filled", || {
         !node.get_text("/metrics").contains("\nshanraq_archive_height 0\n")
     });

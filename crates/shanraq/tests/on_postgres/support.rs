@@ -46,7 +46,7 @@ impl Fixture {
         let port = self.servers.primary.port;
         let url = format!("postgresql://{SUPERUSER}@127.0.0.1:{port}/{DATABASE}");
         let mut command = shanraq();
-        command.args([schema, "migrate", "--url", &url, "--password-file"]);
+        command.args(["node", schema, "migrate", "--url", &url, "--password-file"]);
         stdout(&run_checked(command.arg(self.servers.password_file())))
     }
 

@@ -69,7 +69,10 @@ fn assert_key_recovery_works_on_every_node(cluster: &Cluster) {
         cluster.retry_until_done(&mut command)
     };
     for host in 1..=3 {
-        access(host, &["recover", "--key-file", &data_key_file, "--revoke-others"]);
+        access(
+            host,
+            &["recover", "--key-file", &data_key_file, "--revoke-others"],
+        );
         assert!(access(1, &["show"]).contains("admin"));
     }
 }

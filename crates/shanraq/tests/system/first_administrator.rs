@@ -37,7 +37,8 @@ fn a_new_cluster_admits_only_the_administrator_whose_key_was_rendered() {
         "{unauthenticated:?}"
     );
     let key = directory.join("secrets/administrator");
-    run(Some(&key), &["access", "user", "add", "anna", "--role", "teller"]).expect_success_or("already has that name");
+    run(Some(&key), &["access", "user", "add", "anna", "--role", "teller"])
+        .expect_success_or("already has that name");
     let users = run(Some(&key), &["access", "user", "list"]).expect_success();
     assert!(users.contains("anna") && !users.contains("stranger"), "{users}");
 }

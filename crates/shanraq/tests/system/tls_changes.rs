@@ -316,7 +316,15 @@ fn a_cluster_migrates_to_tls_and_rotates_keys_certificates_and_ca_under_load() {
     administrator
         .run(
             &plaintext_url,
-            &["access", "user", "add", "shop", "--service-account", "--role", "accountant"],
+            &[
+                "access",
+                "user",
+                "add",
+                "shop",
+                "--service-account",
+                "--role",
+                "accountant",
+            ],
         )
         .expect_success_or("already has that name");
     let key = administrator
@@ -344,7 +352,7 @@ fn a_cluster_migrates_to_tls_and_rotates_keys_certificates_and_ca_under_load() {
         .expect_success();
     load.switch_to(&address, client_options(&rotated_key, tls.clone()));
     administrator
-        .run(&address, &["key", "revoke", id])
+        .run(&address, &["access", "key", "revoke", id])
         .expect_success_or("no such key");
     assert!(load.is_refused(&address, client_options(&key, tls)));
 
@@ -402,7 +410,15 @@ fn a_cluster_moves_its_data_keys_to_vault_and_rotates_them_under_load() {
     administrator
         .run(
             &address,
-            &["access", "user", "add", "shop", "--service-account", "--role", "accountant"],
+            &[
+                "access",
+                "user",
+                "add",
+                "shop",
+                "--service-account",
+                "--role",
+                "accountant",
+            ],
         )
         .expect_success_or("already has that name");
     let key = administrator
@@ -418,7 +434,10 @@ fn a_cluster_moves_its_data_keys_to_vault_and_rotates_them_under_load() {
     std::fs::copy(format!("{directory}/secrets/ledger-keys"), &old_keys).unwrap();
 
     let manual = ManualSection::open_page(&cluster, &load, "manage-data-keys.md", "## Rotate the data key");
-    manual.run_line(&format!("shanraq node keys rewrap --dir . {}", vault.rewrap_options()));
+    manual.run_line(&format!(
+        "shanraq node keys rewrap --dir . {}",
+        vault.rewrap_options()
+    ));
     manual.run_block(0);
     let output = cluster.shanraq(&["node", "keys", "status", "--json", "--dir", directory]);
     assert!(output.status.success(), "{output:?}");

@@ -104,8 +104,8 @@ impl VerifiedFile {
 
     /// SHA-256 of the whole file, in hexadecimal.
     pub(crate) fn sha256_hex(&self) -> String {
-        let file_digest = self.digests.last().into_iter().flatten();
-        file_digest.map(|byte| format!("{byte:02x}")).collect()
+        let file_digest = self.digests.last();
+        file_digest.map_or_default(|it| data_encoding::HEXLOWER.encode(it))
     }
 
     /// Starts a new pass from the beginning.

@@ -194,10 +194,7 @@ impl Hasher {
     }
 
     fn finish(self) -> Digest {
-        self.0.finish().as_ref()[..16]
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect()
+        data_encoding::HEXLOWER.encode(&self.0.finish().as_ref()[..16])
     }
 }
 

@@ -167,7 +167,7 @@ impl Moment {
 
     /// The date and time as written. A date alone stands for its midnight.
     pub fn civil(self) -> DateTime {
-        self.date.to_datetime(self.time.unwrap_or(Time::midnight()))
+        self.date.to_datetime(self.time.unwrap_or_default())
     }
 }
 

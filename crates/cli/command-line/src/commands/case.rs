@@ -176,7 +176,8 @@ fn list(client: &AdminClient, all: bool, assignee: Option<&str>) -> Result<Vec<V
     let other_cases = client
         .get_as::<CaseList>(&format!("/v1/cases?open={}", !all))
         .map(|page| with_ids(page.cases.iter().map(|case| case.id), page.json_items()));
-    let is_forbidden = |error: &anyhow::Error| AdminClient::problem(error).is_some_and(|it| it["status"] == 403);
+    let is_forbidden =
+        |error: &anyhow::Error| AdminClient::problem(error).is_some_and(|it| it["status"] == 403);
     let mut cases = match (compliance_cases, other_cases) {
         (Ok(first), Ok(second)) => [first, second].concat(),
         (Ok(cases), Err(error)) | (Err(error), Ok(cases)) if is_forbidden(&error) => cases,

@@ -126,7 +126,9 @@ pub fn run(args: &PaymentFileArgs) -> Result<bool> {
                 history.mappings.iter().for_each(print_mapping_version)
             });
         }
-        PaymentFileCommand::Plan(file) => return client()?.plan(&file.file, &file.options(false)).map(report),
+        PaymentFileCommand::Plan(file) => {
+            return client()?.plan(&file.file, &file.options(false)).map(report);
+        }
         PaymentFileCommand::Upload {
             file,
             reports,

@@ -204,7 +204,10 @@ pub fn run(args: &PrivacyArgs) -> Result<bool> {
             },
         )?,
         Action::CardNumbers { rule, fields } => {
-            let current = client()?.get_as::<PrivacyStatus>(PATH)?.body.card_number_exemptions;
+            let current = client()?
+                .get_as::<PrivacyStatus>(PATH)?
+                .body
+                .card_number_exemptions;
             client()?.put_as(
                 &format!("{PATH}/card-numbers"),
                 &rule.applied_to(&current, fields),

@@ -239,7 +239,7 @@ fn import(client: &AdminClient, args: &ImportArgs) -> Result<Response<ScreeningS
             list.source,
             list.entries.len()
         );
-        let mut status = send_list(client, &path, list)?;
+        let mut status: Response<ScreeningStatus> = client.post_file_as(&path, &list.encode())?;
         status.imports.iter().for_each(print_removed);
         imports.append(&mut status.body.imports);
         warnings.extend(status.warnings.iter().cloned());
@@ -252,23 +252,6 @@ fn import(client: &AdminClient, args: &ImportArgs) -> Result<Response<ScreeningS
     status.json["imports"] = json!(imports);
     status.json["warnings"] = json!(warnings);
     Response::decode(status.json)
-}
-
-fn send_list(client: &AdminClient, path: &str, mut list: List) -> Result<Response<ScreeningStatus>> {
-    match client.post_file_as(path, &list.encode()) {
-        // A node of an earlier release rejects the second stored form as a file that it cannot read.
-        Err(error) if list.is_extended() && format!("{error:#}").contains("SCR-") => {
-            list.drop_details();
-            ensure!(
-                !list.is_extended(),
-                "the {} list needs rules version 9; upgrade the node",
-                list.source
-            );
-            eprintln!("warning: {}", screening::DETAILS_DROPPED);
-            client.post_file_as(path, &list.encode())
-        }
-        result => result,
-    }
 }
 
 fn print_removed(import: &ListImport) {

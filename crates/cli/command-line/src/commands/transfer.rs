@@ -192,9 +192,7 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
         Action::Get {
             ids, details: true, ..
         } => print_details(&args.remote, ids),
-        Action::Get { ids, state: true, .. } => {
-            print_states(&mut args.remote.connect()?, ids, json)
-        }
+        Action::Get { ids, state: true, .. } => print_states(&mut args.remote.connect()?, ids, json),
         Action::Scheduled { account, limit } => print_scheduled(
             &mut args.remote.connect()?,
             account.id(&args.remote, None)?,

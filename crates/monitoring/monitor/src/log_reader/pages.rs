@@ -5,14 +5,14 @@ use super::events::ClusterEvent;
 use super::lines::CollectedLines;
 use jiff::Timestamp;
 use logs::{Record, escape_for_terminal};
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use serde_json::Value;
 use std::collections::HashMap;
 
 /// Fields that are omitted from a line's extra fields.
 const OMITTED_FIELDS: [&str; 2] = ["trace.id", "log.logger"];
 
-fn render_page(title: &str, content: &Markup) -> String {
+fn render_page(title: &str, content: &Html) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -37,7 +37,7 @@ pub fn error_page(problem: &str) -> String {
     render_page("This page cannot be shown", &html! { p { (problem) } })
 }
 
-fn time_element(timestamp: Timestamp) -> Markup {
+fn time_element(timestamp: Timestamp) -> Html {
     html! { time datetime=(timestamp) { (format!("{timestamp:.0}")) } }
 }
 
@@ -50,7 +50,7 @@ fn link_to(alert: &FiredAlert) -> String {
     format!("/alerts/{}?{}", alert.name, query.finish())
 }
 
-fn alerts_table(fired_alerts: &[FiredAlert], shows_last_seen: bool) -> Markup {
+fn alerts_table(fired_alerts: &[FiredAlert], shows_last_seen: bool) -> Html {
     html! {
         table {
             tr {
@@ -120,14 +120,14 @@ pub fn alert_details(details: &AlertDetails) -> String {
     render_page(&details.name, &content)
 }
 
-fn render_first_seen(event: &ClusterEvent) -> Markup {
+fn render_first_seen(event: &ClusterEvent) -> Html {
     match event.first_seen {
         Some(at) => html! { "seen at " (time_element(at)) },
         None => html! { "started earlier" },
     }
 }
 
-fn slow_requests_table(slow: &[(Record, usize)]) -> Markup {
+fn slow_requests_table(slow: &[(Record, usize)]) -> Html {
     let trace_link = |record: &Record| {
         let trace = record.trace_id().unwrap_or_default();
         format!("/traces/{trace}?at={}", record.timestamp.as_second())
@@ -152,7 +152,7 @@ fn slow_requests_table(slow: &[(Record, usize)]) -> Markup {
 }
 
 /// Renders a runbook reference, which is a URL or a file in the manual.
-fn runbook_link(target: &str) -> Markup {
+fn runbook_link(target: &str) -> Html {
     match target.starts_with("https://") || target.starts_with("http://") {
         true => html! { a href=(target) { (target) } },
         false => html! { (target) " in the manual (set " code { "monitor.runbooks" } " to get a link)" },
@@ -182,7 +182,7 @@ pub fn trace_page(id: &str, collected: &CollectedLines) -> String {
 }
 
 /// Renders a request's time per stage.
-fn stage_breakdown(record: &Record) -> Markup {
+fn stage_breakdown(record: &Record) -> Html {
     let total_ms = request_duration_ms(record).unwrap_or_default();
     let stage_ms = |stage: &str| record.extra.get(&format!("shanraq.{stage}_ms"))?.as_f64();
     html! {
@@ -242,7 +242,7 @@ fn collapse_repeats(lines: &[Record]) -> Vec<RepeatedLine<'_>> {
     collapsed
 }
 
-fn lines_table(collected: &CollectedLines) -> Markup {
+fn lines_table(collected: &CollectedLines) -> Html {
     html! {
         @for (host, error) in &collected.failed_hosts { p.error { "The log of " (host) " cannot be read: " (error) } }
         @for host in &collected.truncated_hosts { p.dim { "Only the first lines from " (host) " are shown." } }

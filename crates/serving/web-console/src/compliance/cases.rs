@@ -13,14 +13,14 @@ use api_types::compliance::monitoring::{MonitoringStatus, SetMonitoring};
 use api_types::values::{Decimal, Uint64};
 use axum::extract::Path;
 use axum::http::{HeaderValue, header};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) const PATH: &str = "/console/compliance-cases";
 const API: &str = "/v1/compliance/cases";
 /// An observation shows this many of its accounts and transfers. The export has all of them.
 const LINKS_MAX: usize = 12;
 
-pub(super) fn link(v: &Visitor, id: Uint64) -> Markup {
+pub(super) fn link(v: &Visitor, id: Uint64) -> Html {
     html! { a href={ (PATH) "/" (id) } { (t!(v, "case-number", id = id.to_string())) } }
 }
 
@@ -30,7 +30,7 @@ fn detail(v: &Visitor, directory: &Directory, text: &str, account: Option<Decima
     readable::text(v, directory, text, ledger)
 }
 
-fn status_badge(v: &Visitor, case: &CaseSummary) -> Markup {
+fn status_badge(v: &Visitor, case: &CaseSummary) -> Html {
     let tone = match case.status {
         CaseStatus::Open => Tone::Warn,
         CaseStatus::Escalated => Tone::Bad,
@@ -71,7 +71,7 @@ pub(super) async fn switch_monitoring(v: Visitor, form: Params) -> PageResult {
     .await
 }
 
-async fn queue(v: &Visitor, query: &Params, notice: Markup) -> PageResult {
+async fn queue(v: &Visitor, query: &Params, notice: Html) -> PageResult {
     let (view, before) = (query.get("view"), query.get("before"));
     let assignee = if view == "mine" {
         v.name().unwrap_or_default()
@@ -139,7 +139,7 @@ async fn queue(v: &Visitor, query: &Params, notice: Markup) -> PageResult {
     Ok(v.page(&t!(v, "compliance-cases"), content))
 }
 
-fn monitoring_card(v: &Visitor, status: &MonitoringStatus) -> Markup {
+fn monitoring_card(v: &Visitor, status: &MonitoringStatus) -> Html {
     let is_on = status.enabled;
     let (tone, state, switch) = match is_on {
         true => (Tone::Good, "compliance-on", "monitoring-turn-off"),
@@ -180,7 +180,7 @@ pub(super) async fn export(v: Visitor, Path(id): Path<u64>) -> PageResult {
     Ok(response)
 }
 
-async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, id: &str, form: &Params, notice: Html) -> PageResult {
     let details: CaseDetails = v.get_as(&format!("{API}/{}", encode(id))).await?;
     let case = &details.summary;
     let observed = details.observations.iter();
@@ -235,7 +235,7 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResul
     ))
 }
 
-fn observations(v: &Visitor, details: &CaseDetails, directory: &Directory) -> Markup {
+fn observations(v: &Visitor, details: &CaseDetails, directory: &Directory) -> Html {
     let head = html! {
         th { (t!(v, "compliance-time")) } th { (t!(v, "case-detail")) }
         th { (t!(v, "accounts")) } th.secondary { (t!(v, "transfers")) }
@@ -253,7 +253,7 @@ fn observations(v: &Visitor, details: &CaseDetails, directory: &Directory) -> Ma
     ui::table(&t!(v, "case-detail"), head, rows)
 }
 
-fn history(v: &Visitor, details: &CaseDetails) -> Markup {
+fn history(v: &Visitor, details: &CaseDetails) -> Html {
     let head = html! { th { (t!(v, "compliance-time")) } th { (t!(v, "case-step")) } th { (t!(v, "controls-note")) } };
     let rows = html! {
         @for event in &details.history {
@@ -267,7 +267,7 @@ fn history(v: &Visitor, details: &CaseDetails) -> Markup {
     ui::table(&t!(v, "case-history"), head, rows)
 }
 
-fn reopening(v: &Visitor, case: &CaseSummary, form: &Params) -> Markup {
+fn reopening(v: &Visitor, case: &CaseSummary, form: &Params) -> Html {
     let fields = html! {
         (Field::new("note", t!(v, "controls-note"), form.get("note")).lines(3).required())
         p.actions { button name="step" value="reopen" { (t!(v, "case-do-reopen")) } }
@@ -278,7 +278,7 @@ fn reopening(v: &Visitor, case: &CaseSummary, form: &Params) -> Markup {
     )
 }
 
-fn steps(v: &Visitor, case: &CaseSummary, form: &Params) -> Markup {
+fn steps(v: &Visitor, case: &CaseSummary, form: &Params) -> Html {
     let action = format!("{PATH}/{}", case.id);
     let further_step = if case.status == CaseStatus::Escalated {
         "confirm"

@@ -7,7 +7,7 @@ use crate::params::{Params, encode, url};
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
 use api_types::compliance::cases::{ClearanceList, RevokeClearance};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) const PATH: &str = "/console/clearances";
 const API: &str = "/v1/compliance/clearances";
@@ -28,7 +28,7 @@ pub(super) async fn revoke(v: Visitor, form: Params) -> PageResult {
     .await
 }
 
-async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let before = form.get("before");
     let list: ClearanceList = v.get_as(&url(API, &[("before", before)])).await?;
     let accounts: Vec<_> = list

@@ -8,7 +8,7 @@ use crate::visitor::Visitor;
 use crate::{dates, reports};
 use api_types::compliance::periods::CloseChecklist;
 use api_types::reports::ReportKind;
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeSet;
 
 pub(super) async fn load(v: &Visitor, through: &str) -> Result<CloseChecklist, Problem> {
@@ -21,7 +21,7 @@ pub(super) fn is_blocked(checklist: &CloseChecklist) -> bool {
 }
 
 /// The checklist of a proposed close, or why it cannot be shown.
-pub(crate) async fn for_cutoff(v: &Visitor, cutoff: u64) -> Markup {
+pub(crate) async fn for_cutoff(v: &Visitor, cutoff: u64) -> Html {
     let through = dates::timestamp(u128::from(cutoff) - 1).to_string();
     let shown = async { render(v, &load(v, &through).await?).await };
     shown
@@ -29,9 +29,9 @@ pub(crate) async fn for_cutoff(v: &Visitor, cutoff: u64) -> Markup {
         .unwrap_or_else(|problem| ui::problem_notice(v, &problem))
 }
 
-pub(super) async fn render(v: &Visitor, checklist: &CloseChecklist) -> Result<Markup, Problem> {
+pub(super) async fn render(v: &Visitor, checklist: &CloseChecklist) -> Result<Html, Problem> {
     let directory = Directory::load(v, &checklist.accounts_with_breaks).await?;
-    let item = |tone: Tone, key: &str, details: Markup| {
+    let item = |tone: Tone, key: &str, details: Html| {
         ui::notice(tone, html! { (t!(v, &format!("period-check-{key}"))) (details) })
     };
     let items = html! {

@@ -12,7 +12,7 @@ use api_types::compliance::customers::{Customer, FrozenCustomerList};
 use api_types::compliance::freezes::{AccountFreeze, ChangeFreeze, FreezeList};
 use api_types::compliance::limits::{LimitFigures, LimitInForce, LimitList, LimitOwner, SetLimit};
 use api_types::values::{Decimal, MinorUnits, Uint64};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) const PATH: &str = "/console/limits";
 pub(super) const CAPS: [&str; 4] = ["hourly_count", "hourly_amount", "daily_count", "daily_amount"];
@@ -113,7 +113,7 @@ pub(super) async fn new_limit(v: &Visitor, form: &Params) -> Result<SetLimit, Pr
     })
 }
 
-async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let limits: LimitList = v
         .get_as(&url("/v1/limits", &[("offset", form.get("limits"))]))
         .await?;
@@ -163,7 +163,7 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     Ok(v.page(&t!(v, "limits"), content))
 }
 
-pub(super) fn limits_table(v: &Visitor, limits: &[LimitInForce], directory: &Directory) -> Markup {
+pub(super) fn limits_table(v: &Visitor, limits: &[LimitInForce], directory: &Directory) -> Html {
     if limits.is_empty() {
         return ui::empty(&t!(v, "limits-none"), html! {});
     }
@@ -220,7 +220,7 @@ pub(super) fn limits_table(v: &Visitor, limits: &[LimitInForce], directory: &Dir
     ui::table(&t!(v, "limits-in-force"), head, rows)
 }
 
-pub(super) fn freezes_table(v: &Visitor, freezes: &[AccountFreeze], directory: &Directory) -> Markup {
+pub(super) fn freezes_table(v: &Visitor, freezes: &[AccountFreeze], directory: &Directory) -> Html {
     if freezes.is_empty() {
         return ui::empty(&t!(v, "freezes-none"), html! {});
     }
@@ -250,7 +250,7 @@ pub(super) fn freezes_table(v: &Visitor, freezes: &[AccountFreeze], directory: &
     ui::table(&t!(v, "freezes"), head, rows)
 }
 
-fn customers_table(v: &Visitor, customers: &[Customer]) -> Markup {
+fn customers_table(v: &Visitor, customers: &[Customer]) -> Html {
     let head = html! { th { (t!(v, "frozen-customer")) } th { (t!(v, "freeze-since")) } th { (t!(v, "freeze-reason")) } };
     let rows = html! {
         @for customer in customers {
@@ -270,7 +270,7 @@ fn customers_table(v: &Visitor, customers: &[Customer]) -> Markup {
     ui::table(&t!(v, "frozen-customers"), head, rows)
 }
 
-fn limit_form(v: &Visitor, form: &Params, directory: &Directory) -> Markup {
+fn limit_form(v: &Visitor, form: &Params, directory: &Directory) -> Html {
     let scopes = ["account", "user", "every-account", "every-user"]
         .map(|it| (it, t!(v, &format!("limit-scope-{it}"))));
     let ledgers = directory
@@ -288,7 +288,7 @@ fn limit_form(v: &Visitor, form: &Params, directory: &Directory) -> Markup {
     review::form(v, PATH, content)
 }
 
-fn freeze_form(v: &Visitor, form: &Params) -> Markup {
+fn freeze_form(v: &Visitor, form: &Params) -> Html {
     let account = Field::new(
         "frozen_account",
         t!(v, "compliance-account"),

@@ -26,7 +26,7 @@ use api_types::values::Id;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 use privacy::{erasures, export, person, settings};
 use serde_json::{Value, json};
 
@@ -118,7 +118,7 @@ pub(crate) fn routes() -> Router {
 async fn finish(
     v: &Visitor,
     result: Result<String, Problem>,
-    page: impl AsyncFnOnce(Markup) -> PageResult,
+    page: impl AsyncFnOnce(Html) -> PageResult,
 ) -> PageResult {
     match result {
         Ok(location) => Ok(redirect(&location)),
@@ -152,7 +152,7 @@ async fn find_account(v: &Visitor, text: &str) -> Result<StoredAccount, Problem>
 }
 
 /// Explains a problem, and lists the accounts that [`find_account`] offers.
-fn notice_with_choices(v: &Visitor, problem: &Problem) -> Markup {
+fn notice_with_choices(v: &Visitor, problem: &Problem) -> Html {
     let choices: Vec<StoredAccount> =
         serde_json::from_value(problem.document["choices"].clone()).unwrap_or_default();
     html! {
@@ -167,7 +167,7 @@ fn notice_with_choices(v: &Visitor, problem: &Problem) -> Markup {
 }
 
 /// A form of one button, with hidden fields.
-fn button(v: &Visitor, action: &str, label: &str, fields: &[(&str, &str)]) -> Markup {
+fn button(v: &Visitor, action: &str, label: &str, fields: &[(&str, &str)]) -> Html {
     let content =
         html! { @for (name, value) in fields { (ui::hidden(name, value)) } div { button { (label) } } };
     ui::form(v, action, content)
@@ -195,7 +195,7 @@ fn percent(score: f32) -> f64 {
 }
 
 /// A table of the list entries that a name matches.
-fn hits_table(v: &Visitor, hits: &[SanctionsHit]) -> Markup {
+fn hits_table(v: &Visitor, hits: &[SanctionsHit]) -> Html {
     let head = html! {
         th { (t!(v, "hit-listed-name")) } th { (t!(v, "screening-list")) }
         th.number { (t!(v, "hit-score")) } th { (t!(v, "hit-explanation")) }

@@ -22,7 +22,7 @@ use api_types::time_zone::SetTimeZone;
 use api_types::values::Decimal;
 use axum::extract::Path;
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeSet;
 
 pub(super) const PATH: &str = "/console/periods";
@@ -97,7 +97,7 @@ pub(super) async fn set_time_zone(v: Visitor, form: Params) -> PageResult {
     finish(&v, location, async |notice| overview(&v, &form, notice).await).await
 }
 
-fn time_zone_card(v: &Visitor, form: &Params) -> Markup {
+fn time_zone_card(v: &Visitor, form: &Params) -> Html {
     let zone = form.given("zone").unwrap_or(v.zone_name());
     let fields = html! {
         (Field::new("zone", t!(v, "time-zone-name"), zone).hint(t!(v, "time-zone-hint")).required())
@@ -106,7 +106,7 @@ fn time_zone_card(v: &Visitor, form: &Params) -> Markup {
     ui::card(&t!(v, "time-zone"), review::form(v, TIME_ZONE_PATH, fields))
 }
 
-async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn overview(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let list: PeriodList = v.get_as(API).await?;
     let head =
         html! { th { (t!(v, "period")) } th { (t!(v, "period-cutoff")) } th { (t!(v, "case-closed")) } };
@@ -200,7 +200,7 @@ pub(super) async fn show(v: Visitor, Path(cutoff): Path<String>) -> PageResult {
     Ok(v.page(&t!(v, "period-title", name = name(&v, &period)), content))
 }
 
-fn ledger_card(v: &Visitor, ledger: &PeriodLedger, directory: &Directory) -> Result<Markup, Problem> {
+fn ledger_card(v: &Visitor, ledger: &PeriodLedger, directory: &Directory) -> Result<Html, Problem> {
     let verdict = match ledger.balanced {
         true => ui::badge(Tone::Good, &t!(v, "trial-balanced")),
         false => ui::badge(Tone::Bad, &t!(v, "trial-unbalanced")),

@@ -16,12 +16,12 @@ use api_types::compliance::reconciliation::{
     ClearingAccount, Reconciliation, ReconciliationList, Report, Side,
 };
 use axum::extract::{Path, Request};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) const PATH: &str = "/console/reconciliation";
 const API: &str = "/v1/reconciliations";
 
-fn breaks_badge(v: &Visitor, account: &ClearingAccount) -> Markup {
+fn breaks_badge(v: &Visitor, account: &ClearingAccount) -> Html {
     if account
         .balance
         .as_ref()
@@ -72,7 +72,7 @@ pub(super) async fn import(v: Visitor, request: Request) -> PageResult {
     finish(&v, location, async |notice| overview(&v, form, notice).await).await
 }
 
-fn imported_notice(v: &Visitor, statements: usize, matches: usize) -> Markup {
+fn imported_notice(v: &Visitor, statements: usize, matches: usize) -> Html {
     let text = t!(
         v,
         "reconciliation-imported",
@@ -82,7 +82,7 @@ fn imported_notice(v: &Visitor, statements: usize, matches: usize) -> Markup {
     ui::notice(Tone::Neutral, text)
 }
 
-async fn overview(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn overview(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let list: ReconciliationList = v.get_as(API).await?;
     let accounts = &list.reconciliations;
     let ids: Vec<_> = accounts.iter().map(|it| it.account_id).collect();
@@ -182,7 +182,7 @@ pub(super) async fn resolve(v: Visitor, Path(id): Path<String>, form: Params) ->
     .await
 }
 
-async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, id: &str, form: &Params, notice: Html) -> PageResult {
     let Reconciliation {
         account: book,
         breaks,
@@ -256,7 +256,7 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResul
     Ok(v.page(&t!(v, "reconciliation"), content))
 }
 
-fn resolution_form(v: &Visitor, action: &str, form: &Params) -> Markup {
+fn resolution_form(v: &Visitor, action: &str, form: &Params) -> Html {
     let field = |name: &str, key: &str| Field::new(name, t!(v, key), form.get(name));
     let content = html! {
         div.columns {

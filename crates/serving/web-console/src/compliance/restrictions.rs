@@ -9,7 +9,7 @@ use api_types::compliance::cases::{CaseSummary, ComplianceCaseList};
 use api_types::compliance::freezes::{AccountFreeze, FreezeList};
 use api_types::compliance::limits::{LimitInForce, LimitList};
 use api_types::values::{Decimal, Uint64};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 
@@ -58,7 +58,7 @@ impl Restrictions {
         !self.freezes.is_empty()
     }
 
-    pub(crate) fn banner(&self, v: &Visitor) -> Markup {
+    pub(crate) fn banner(&self, v: &Visitor) -> Html {
         html! {
             @if self.freezes.iter().any(|it| it.frozen) { (ui::notice(Tone::Bad, t!(v, "freeze-banner"))) }
             @else if self.is_frozen() { (ui::notice(Tone::Warn, t!(v, "freeze-partial-banner"))) }
@@ -66,7 +66,7 @@ impl Restrictions {
         }
     }
 
-    pub(crate) fn cards(&self, v: &Visitor, directory: &Directory) -> Markup {
+    pub(crate) fn cards(&self, v: &Visitor, directory: &Directory) -> Html {
         let open_cases = html! {
             @for case in self.cases.values().rev() {
                 p.actions { (cases::link(v, case.id)) span { (label(v, "case-kind", &case.kind)) } (v.time(case.opened)) }

@@ -4,7 +4,7 @@ use crate::params::Params;
 use crate::visitor::Visitor;
 use crate::{resume, ui};
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) struct Setting {
     pub(super) name: String,
@@ -16,7 +16,7 @@ pub(super) struct Setting {
 pub(super) const FIELD: (&str, &str) = ("review", "yes");
 
 /// A form whose change is reviewed first.
-pub(super) fn form(v: &Visitor, path: &str, fields: Markup) -> Markup {
+pub(super) fn form(v: &Visitor, path: &str, fields: Html) -> Html {
     ui::form(v, path, html! { (ui::hidden(FIELD.0, FIELD.1)) (fields) })
 }
 
@@ -25,13 +25,7 @@ pub(super) fn is_due(form: &Params) -> bool {
 }
 
 /// Asks to post `form`, which is not confirmed yet, to `path` again. Cancelling opens that path.
-pub(super) fn page(
-    v: &Visitor,
-    path: &str,
-    form: &Params,
-    subject: Markup,
-    settings: &[Setting],
-) -> Response {
+pub(super) fn page(v: &Visitor, path: &str, form: &Params, subject: Html, settings: &[Setting]) -> Response {
     let title = t!(v, "confirm-title");
     let head =
         html! { th { (t!(v, "change-setting")) } th { (t!(v, "change-old")) } th { (t!(v, "change-new")) } };

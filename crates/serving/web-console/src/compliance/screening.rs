@@ -11,7 +11,7 @@ use crate::visitor::Visitor;
 use api_types::compliance::screening::{ScreenName, ScreenedName, ScreeningStatus, SetScreening};
 use api_types::values::List;
 use axum::extract::Request;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 pub(super) const PATH: &str = "/console/screening";
@@ -54,7 +54,7 @@ pub(super) async fn import(v: Visitor, request: Request) -> PageResult {
 }
 
 /// `None` if the list was imported whole and removed nothing.
-fn import_report(v: &Visitor, status: &ScreeningStatus, is_dry_run: bool) -> Option<Markup> {
+fn import_report(v: &Visitor, status: &ScreeningStatus, is_dry_run: bool) -> Option<Html> {
     let import = status.imports.first()?;
     if !is_dry_run && import.removed.is_empty() && status.warnings.is_empty() {
         return None;
@@ -175,7 +175,7 @@ async fn review_settings(v: &Visitor, form: &Params) -> PageResult {
     ))
 }
 
-async fn page(v: &Visitor, form: &Params, notice: Markup, check_result: Markup) -> PageResult {
+async fn page(v: &Visitor, form: &Params, notice: Html, check_result: Html) -> PageResult {
     let status: ScreeningStatus = v.get_as(API).await?;
     let is_on = status.enabled;
     let badge = match (is_on, status.rescreening) {
@@ -214,7 +214,7 @@ async fn page(v: &Visitor, form: &Params, notice: Markup, check_result: Markup) 
     Ok(v.page(&t!(v, "screening"), content))
 }
 
-fn lists(v: &Visitor, status: &ScreeningStatus) -> Markup {
+fn lists(v: &Visitor, status: &ScreeningStatus) -> Html {
     if status.lists.is_empty() {
         return ui::empty(
             &t!(v, "screening-none"),
@@ -238,7 +238,7 @@ fn lists(v: &Visitor, status: &ScreeningStatus) -> Markup {
     ui::table(&t!(v, "screening-lists"), head, rows)
 }
 
-fn settings(v: &Visitor, status: &ScreeningStatus, form: &Params) -> Markup {
+fn settings(v: &Visitor, status: &ScreeningStatus, form: &Params) -> Html {
     let [threshold, fields, refused, reviewed, births] =
         stored_settings(status).map(|(name, stored)| match form.get("action") {
             "set" => form.get(name).to_owned(),
@@ -256,7 +256,7 @@ fn settings(v: &Visitor, status: &ScreeningStatus, form: &Params) -> Markup {
     review::form(v, PATH, content)
 }
 
-fn removal(v: &Visitor, status: &ScreeningStatus) -> Markup {
+fn removal(v: &Visitor, status: &ScreeningStatus) -> Html {
     let sources = status
         .lists
         .iter()

@@ -7,7 +7,7 @@ use crate::security::strings;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 pub(super) const PATH: &str = "/console/audit";
@@ -71,7 +71,7 @@ pub(super) async fn search(v: Visitor, query: Params) -> PageResult {
     Ok(v.page(&t!(v, "audit"), content))
 }
 
-fn form(v: &Visitor, query: &Params) -> Markup {
+fn form(v: &Visitor, query: &Params) -> Html {
     let field = |name: &str| Field::new(name, t!(v, &format!("audit-filter-{name}")), query.get(name));
     let outcomes = [
         ("", t!(v, "audit-any-outcome")),
@@ -89,7 +89,7 @@ fn form(v: &Visitor, query: &Params) -> Markup {
     }
 }
 
-fn table(v: &Visitor, page: &Value) -> Markup {
+fn table(v: &Visitor, page: &Value) -> Html {
     if page.list("records").is_empty() {
         let key = if page["next"].is_null() {
             "audit-none"
@@ -131,7 +131,7 @@ fn table(v: &Visitor, page: &Value) -> Markup {
 }
 
 /// What a request named. Accounts and transfers link to their own records, because they may not exist.
-fn subjects(v: &Visitor, record: &Value) -> Markup {
+fn subjects(v: &Visitor, record: &Value) -> Html {
     let (subjects, more) = (record.list("subjects"), record.number("more_subjects"));
     let list = html! {
         @for subject in subjects {
@@ -155,7 +155,7 @@ fn subjects(v: &Visitor, record: &Value) -> Markup {
     }
 }
 
-fn status_card(v: &Visitor, status: &Value) -> Markup {
+fn status_card(v: &Visitor, status: &Value) -> Html {
     let witnesses = html! {
         @for witness in status.list("witnesses") {
             p {

@@ -9,7 +9,7 @@ use crate::visitor::Visitor;
 use api_types::cases::{CaseList, CloseCase, StoredCase};
 use axum::extract::Path;
 use axum::response::IntoResponse as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) const PATH: &str = "/console/cases";
 
@@ -35,7 +35,7 @@ pub(super) async fn close(v: Visitor, Path(id): Path<String>, form: Params) -> P
     }
 }
 
-async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let list: CaseList = v.get_as("/v1/cases").await?;
     let mut cases: Vec<_> = list.cases.iter().collect();
     cases.sort_by_key(|case| case.closed.is_some());
@@ -52,7 +52,7 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     Ok(v.page(&t!(v, "cases"), content))
 }
 
-fn card(v: &Visitor, case: &StoredCase, form: &Params) -> Markup {
+fn card(v: &Visitor, case: &StoredCase, form: &Params) -> Html {
     let (id, is_open) = (&case.id.to_string(), case.closed.is_none());
     let facts = ui::facts(&[
         (t!(v, "case-subject"), ui::user_text(Some(&case.subject))),

@@ -30,7 +30,7 @@ pub(super) async fn list(v: Visitor) -> PageResult {
             (ui::notice(Tone::Bad, html! { p { strong { (t!(v, "data-keys-problem")) } } p lang="en" { (problem) } }))
         }
         section.card.narrow {
-            @if rows.0.is_empty() {
+            @if ui::is_empty(&rows) {
                 (ui::empty(&t!(v, "data-keys-none"), html! {}))
             } @else {
                 (ui::facts(&[(t!(v, "data-keys-provider"), html! { code { (status.text("provider")) } })]))

@@ -1,6 +1,6 @@
 //! The difference between two texts, line by line.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Bounds the time and memory of a comparison. Above it, the changed part is shown as replaced entirely.
 const LINE_PAIRS_MAX: usize = 1 << 20;
@@ -13,7 +13,7 @@ enum Line<'a> {
 }
 
 /// Shows every line of both texts. A sign marks the changed ones, so that colour is not the only cue.
-pub(super) fn render(before: &str, after: &str) -> Markup {
+pub(super) fn render(before: &str, after: &str) -> Html {
     html! {
         pre.diff {
             @for line in compare(before, after) {

@@ -9,7 +9,7 @@ use crate::setup::without_threshold;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use api_types::approvals::{ApprovalRulesInForce, ProposalList, ProposalStatus, StoredProposal};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) const PATH: &str = "/console/approvals";
 
@@ -48,7 +48,7 @@ pub(super) async fn list(v: Visitor, query: Params) -> PageResult {
     Ok(v.page(&t!(v, "approvals"), content))
 }
 
-fn table(v: &Visitor, directory: &Directory, title: &str, proposals: &[&StoredProposal]) -> Markup {
+fn table(v: &Visitor, directory: &Directory, title: &str, proposals: &[&StoredProposal]) -> Html {
     if proposals.is_empty() {
         return ui::empty(&t!(v, "approvals-none"), html! {});
     }
@@ -77,7 +77,7 @@ fn table(v: &Visitor, directory: &Directory, title: &str, proposals: &[&StoredPr
     ui::table(title, head, rows)
 }
 
-fn rules_card(v: &Visitor, directory: &Directory, rules: &ApprovalRulesInForce) -> Markup {
+fn rules_card(v: &Visitor, directory: &Directory, rules: &ApprovalRulesInForce) -> Html {
     let title = t!(v, "approvals-rules");
     let head = html! {
         th { (t!(v, "approvals-ledger")) }
@@ -110,7 +110,7 @@ fn rules_card(v: &Visitor, directory: &Directory, rules: &ApprovalRulesInForce) 
             (ui::notice(Tone::Warn, t!(v, "approvals-no-rule", currencies = names(closed))))
         }
         p { (t!(v, if is_enabled { "approvals-on-hint" } else { "approvals-off-hint" })) }
-        @if !rows.0.is_empty() { (ui::table(&title, head, rows)) }
+        @if !ui::is_empty(&rows) { (ui::table(&title, head, rows)) }
         (ui::facts(&[(t!(v, "approvals-approvers"), html! { (approvers.join(", ")) })]))
     };
     let badge = match is_enabled {

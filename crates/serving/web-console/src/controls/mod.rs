@@ -13,7 +13,7 @@ use crate::layout::NavItem;
 use crate::routing::{get, post};
 use crate::visitor::Visitor;
 use axum::Router;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(crate) const NAVIGATION: &[NavItem] = &[
     NavItem {
@@ -58,7 +58,7 @@ pub(crate) fn routes() -> Router {
 }
 
 /// Says that a request has become a proposal, and links to it.
-pub(crate) fn waiting(v: &Visitor, id: &str) -> Markup {
+pub(crate) fn waiting(v: &Visitor, id: &str) -> Html {
     html! {
         p { strong { (t!(v, "approval-waiting", id = id)) } }
         p { a href=(proposal::path_of(id)) { (t!(v, "approval-open")) } }

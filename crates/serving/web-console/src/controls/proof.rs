@@ -9,14 +9,14 @@ use crate::visitor::Visitor;
 use axum::extract::Path;
 use axum::http::header;
 use axum::response::IntoResponse as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 fn file_name(id: u128) -> String {
     format!("transfer-{id}.tlog-proof")
 }
 
 /// The card, or nothing for a visitor who may not get proofs.
-pub(crate) async fn card(v: &Visitor, id: u128) -> Markup {
+pub(crate) async fn card(v: &Visitor, id: u128) -> Html {
     if !v.can("proveTransfer") {
         return html! {};
     }

@@ -15,7 +15,7 @@ use api_types::values::Decimal;
 use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 /// The size of the API's pages.
@@ -26,7 +26,7 @@ pub(super) fn path_of(id: &str) -> String {
     format!("{}/{}", inbox::PATH, encode(id))
 }
 
-pub(super) fn status(v: &Visitor, proposal: &StoredProposal) -> Markup {
+pub(super) fn status(v: &Visitor, proposal: &StoredProposal) -> Html {
     let tone = match proposal.status {
         ProposalStatus::Pending => Tone::Warn,
         ProposalStatus::Approved => Tone::Good,
@@ -36,7 +36,7 @@ pub(super) fn status(v: &Visitor, proposal: &StoredProposal) -> Markup {
     ui::badge(tone, &label(v, "proposal-status", proposal.status.name()))
 }
 
-pub(super) fn totals(v: &Visitor, directory: &Directory, proposal: &StoredProposal) -> Markup {
+pub(super) fn totals(v: &Visitor, directory: &Directory, proposal: &StoredProposal) -> Html {
     html! { @for total in &proposal.totals { p { (directory.money(v, total.ledger, total.amount)) } } }
 }
 
@@ -110,7 +110,7 @@ async fn decide(mut v: Visitor, id: &str, decision: &str, body: Value, form: &Pa
 }
 
 /// The login page sends a logged-in user straight back, so the session must end first.
-fn log_in_again(v: &Visitor) -> Markup {
+fn log_in_again(v: &Visitor) -> Html {
     let fields = html! {
         p { strong { (t!(v, "problem-API-0062")) } }
         (ui::hidden("next", &v.location))
@@ -119,7 +119,7 @@ fn log_in_again(v: &Visitor) -> Markup {
     ui::notice(Tone::Bad, ui::form(v, "/console/logout", fields))
 }
 
-async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, id: &str, form: &Params, notice: Html) -> PageResult {
     let offset = form.get("offset");
     let proposal: StoredProposal = v
         .get_as(&url(
@@ -162,7 +162,7 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResul
 }
 
 /// What the reader must know or do, beyond the status.
-fn outcome(v: &Visitor, proposal: &StoredProposal) -> Markup {
+fn outcome(v: &Visitor, proposal: &StoredProposal) -> Html {
     html! {
         @if proposal.hash.is_none() { (ui::notice(Tone::Neutral, t!(v, "proposal-hidden"))) }
         @if proposal.kind == "payment_file" && matches!(proposal.status, ProposalStatus::Pending | ProposalStatus::Approved) {
@@ -183,7 +183,7 @@ fn outcome(v: &Visitor, proposal: &StoredProposal) -> Markup {
     }
 }
 
-fn facts(v: &Visitor, directory: &Directory, proposal: &StoredProposal) -> Markup {
+fn facts(v: &Visitor, directory: &Directory, proposal: &StoredProposal) -> Html {
     let hash = |hash: &Option<String>| html! { @if let Some(hash) = hash { span.id { (hash) } } };
     let can_expire = proposal.status == ProposalStatus::Pending
         || (proposal.status == ProposalStatus::Approved && proposal.kind == "payment_file");
@@ -217,7 +217,7 @@ fn facts(v: &Visitor, directory: &Directory, proposal: &StoredProposal) -> Marku
     ])
 }
 
-fn transfers(v: &Visitor, directory: &Directory, proposal: &StoredProposal, offset: usize) -> Markup {
+fn transfers(v: &Visitor, directory: &Directory, proposal: &StoredProposal, offset: usize) -> Html {
     let (title, shown) = (t!(v, "transfers"), &proposal.transfers);
     let head = html! {
         th { (t!(v, "transfer-from")) }
@@ -258,7 +258,7 @@ fn transfers(v: &Visitor, directory: &Directory, proposal: &StoredProposal, offs
 }
 
 /// Everything else that an approval covers. None of it is collapsed, because metadata can name the real payee.
-fn transfer_details(v: &Visitor, transfer: &ProposedTransfer) -> Markup {
+fn transfer_details(v: &Visitor, transfer: &ProposedTransfer) -> Html {
     html! {
         p.muted { (t!(v, "money-id")) " " span.id { (transfer.id) } ", " (t!(v, "money-code")) " " (transfer.code) }
         @if let Some(id) = transfer.refund_of { p { (t!(v, "refund-of")) " " a.id href={ "/console/transfers/" (id) } { (id) } } }
@@ -274,7 +274,7 @@ fn transfer_details(v: &Visitor, transfer: &ProposedTransfer) -> Markup {
     }
 }
 
-fn decision(v: &Visitor, proposal: &StoredProposal, form: &Params) -> Markup {
+fn decision(v: &Visitor, proposal: &StoredProposal, form: &Params) -> Html {
     let (path, is_own) = (
         path_of(&proposal.id.to_string()),
         v.name() == Some(proposal.maker.as_str()),

@@ -5,7 +5,7 @@ use crate::layout::PageResult;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use api_types::compliance::report::{ControlResult, Duty, Report, Status};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) const PATH: &str = "/console/controls-report";
 
@@ -37,7 +37,7 @@ pub(super) async fn show(v: Visitor) -> PageResult {
     Ok(v.page(&t!(v, "controls-report"), content))
 }
 
-fn controls_table(v: &Visitor, controls: &[&ControlResult]) -> Markup {
+fn controls_table(v: &Visitor, controls: &[&ControlResult]) -> Html {
     let head = html! {
         th { (t!(v, "report-control")) } th { (t!(v, "compliance-status")) } th { (t!(v, "report-requirements")) }
     };
@@ -54,7 +54,7 @@ fn controls_table(v: &Visitor, controls: &[&ControlResult]) -> Markup {
     ui::table(&t!(v, "report-controls"), head, rows)
 }
 
-fn duties_table(v: &Visitor, duties: &[Duty]) -> Markup {
+fn duties_table(v: &Visitor, duties: &[Duty]) -> Html {
     let head = html! { th { (t!(v, "report-framework")) } th { (t!(v, "report-duty")) } };
     let rows = html! { @for duty in duties { tr lang="en" { td { (duty.framework) } td { (duty.text) } } } };
     ui::table(&t!(v, "report-duties"), head, rows)

@@ -18,7 +18,7 @@ use axum::extract::Path;
 use axum::http::header;
 use axum::response::Response;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const CHART_SPAN_NS: u128 = 30 * 86_400 * 1_000_000_000;
 const HOLDS_SHOWN: u32 = 20;
@@ -127,7 +127,7 @@ impl AccountView<'_> {
             .amount(minor_units, self.directory.scale(self.account.ledger))
     }
 
-    fn actions(&self) -> Markup {
+    fn actions(&self) -> Html {
         let (v, id) = (self.v, self.account.id);
         let can_post = v.can("putTransfer") && !self.account.has_flag("closed");
         html! {
@@ -146,7 +146,7 @@ impl AccountView<'_> {
         }
     }
 
-    fn balance(&self, series: &Result<BalanceSeries, Problem>, is_frozen: bool) -> Markup {
+    fn balance(&self, series: &Result<BalanceSeries, Problem>, is_frozen: bool) -> Html {
         let Self {
             v,
             directory,
@@ -177,7 +177,7 @@ impl AccountView<'_> {
         ui::card_with(&t!(v, "balance"), closed, body)
     }
 
-    fn chart(&self, points: &[BalancePoint]) -> Markup {
+    fn chart(&self, points: &[BalancePoint]) -> Html {
         let balances = points
             .iter()
             .map(|point| point.net.balance.to_string().parse::<i128>());
@@ -206,7 +206,7 @@ impl AccountView<'_> {
         html! { (chart) }
     }
 
-    fn details(&self) -> Markup {
+    fn details(&self) -> Html {
         let Self {
             v,
             directory,
@@ -251,7 +251,7 @@ impl AccountView<'_> {
         )
     }
 
-    fn holds(&self, holds: &Result<TransferPage, Problem>) -> Markup {
+    fn holds(&self, holds: &Result<TransferPage, Problem>) -> Html {
         let (v, title) = (self.v, t!(self.v, "open-holds"));
         match holds {
             Ok(page) if page.transfers.is_empty() => html! {},
@@ -266,7 +266,7 @@ impl AccountView<'_> {
         }
     }
 
-    fn entries(&self, entries: &Result<TransferPage, Problem>, params: &Params) -> Markup {
+    fn entries(&self, entries: &Result<TransferPage, Problem>, params: &Params) -> Html {
         let (v, title) = (self.v, t!(self.v, "entries"));
         let page = match entries {
             Ok(page) => page,
@@ -290,7 +290,7 @@ impl AccountView<'_> {
         ui::card(&title, body)
     }
 
-    fn entry(&self, row: &StoredTransfer) -> Markup {
+    fn entry(&self, row: &StoredTransfer) -> Html {
         let Self {
             v,
             directory,
@@ -334,7 +334,7 @@ impl AccountView<'_> {
         }
     }
 
-    fn statement_form(&self) -> Markup {
+    fn statement_form(&self) -> Html {
         let (v, now) = (self.v, Timestamp::now().to_zoned_datetime(self.v.zone.clone()));
         let (first_day, today) = (
             now.strftime("%Y-%m-01").to_string(),

@@ -8,7 +8,7 @@ use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use api_types::accounts::{AccountPage, SearchAccounts, StoredAccount};
 use api_types::queries::{Order, Query};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const PATH: &str = "/console/accounts";
 pub(super) const PAGE_SIZE: u32 = 50;
@@ -24,7 +24,7 @@ pub(super) fn page_query(params: &Params) -> Query {
 }
 
 /// The links below one page of a list at `path`.
-pub(super) fn page_links(v: &Visitor, path: &str, params: &Params, next_page: Option<&str>) -> Markup {
+pub(super) fn page_links(v: &Visitor, path: &str, params: &Params, next_page: Option<&str>) -> Html {
     let next = next_page.map(|token| url(path, &[("page", token)]));
     ui::pagination(
         v,
@@ -122,7 +122,7 @@ async fn find_booking(v: &Visitor, text: &str) -> Option<String> {
     None
 }
 
-pub(super) fn table(v: &Visitor, directory: &Directory, accounts: &[StoredAccount]) -> Markup {
+pub(super) fn table(v: &Visitor, directory: &Directory, accounts: &[StoredAccount]) -> Html {
     let head = html! {
         th { (t!(v, "account")) }
         th.secondary { (t!(v, "account-number")) }

@@ -6,7 +6,7 @@ use api_types::accounts::{AccountPage, StoredAccount};
 use api_types::ledgers::{Ledger, LedgerList};
 use api_types::queries::Lookup;
 use api_types::values::{Decimal, Id};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};
 use std::fmt::Display;
@@ -80,7 +80,7 @@ impl Directory {
     }
 
     /// An amount with the currency of a ledger.
-    pub(crate) fn money(&self, v: &Visitor, ledger: u32, minor_units: impl Display) -> Markup {
+    pub(crate) fn money(&self, v: &Visitor, ledger: u32, minor_units: impl Display) -> Html {
         html! { span.money { (v.amount(minor_units, self.scale(ledger))) " " bdi.muted { (self.currency(v, ledger)) } } }
     }
 
@@ -94,7 +94,7 @@ impl Directory {
     }
 
     /// Like [`Self::link`], with the account's number, which tells namesakes apart.
-    pub(crate) fn link_with_number(&self, v: &Visitor, id: Decimal) -> Markup {
+    pub(crate) fn link_with_number(&self, v: &Visitor, id: Decimal) -> Html {
         let named = self
             .account(id)
             .filter(|account| account_name(v, account) != account_number(account));
@@ -103,7 +103,7 @@ impl Directory {
     }
 
     /// A link to an account, or only its id if the visitor may not read it.
-    pub(crate) fn link(&self, v: &Visitor, id: Decimal) -> Markup {
+    pub(crate) fn link(&self, v: &Visitor, id: Decimal) -> Html {
         match self.account(id) {
             Some(account) => account_link(v, account),
             None if id.0 == 0 => html! { span.muted { (t!(v, "account-hidden")) } },
@@ -156,7 +156,7 @@ pub(crate) fn account_name(v: &Visitor, account: &StoredAccount) -> String {
     }
 }
 
-pub(crate) fn account_link(v: &Visitor, account: &StoredAccount) -> Markup {
+pub(crate) fn account_link(v: &Visitor, account: &StoredAccount) -> Html {
     html! { a href={ "/console/accounts/" (account.id) } { bdi { (account_name(v, account)) } } }
 }
 

@@ -12,7 +12,7 @@ use api_types::accounts::{DescribeAccount, StoredAccount};
 use api_types::values::List;
 use axum::extract::Path;
 use axum::response::IntoResponse as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const NAME_CHARS_MAX: usize = 140;
 const ALIAS_CHARS_MAX: usize = 70;
@@ -51,7 +51,7 @@ pub(super) fn validity(form: &Params) -> [bool; 2] {
     ]
 }
 
-pub(super) fn fields(v: &Visitor, form: &Params) -> Markup {
+pub(super) fn fields(v: &Visitor, form: &Params) -> Html {
     let [name_error, aliases_error] = validity(form).map(|is_valid| !is_valid);
     html! {
         (Field::new("name", t!(v, "account-name"), form.get("name"))
@@ -96,7 +96,7 @@ pub(super) async fn save(v: Visitor, Path(id): Path<String>, form: Params) -> Pa
     Ok((problem.status, v.page(&t!(v, "edit-label"), content)).into_response())
 }
 
-fn card(v: &Visitor, id: u128, form: &Params, problem: Option<&Problem>) -> Markup {
+fn card(v: &Visitor, id: u128, form: &Params, problem: Option<&Problem>) -> Html {
     let fields = html! {
         @if let Some(problem) = problem { (ui::problem_notice(v, problem)) }
         (fields(v, form))

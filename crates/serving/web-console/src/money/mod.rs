@@ -25,7 +25,7 @@ use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(crate) const NAVIGATION: &[NavItem] = &[
     NavItem {
@@ -91,7 +91,7 @@ pub(crate) fn parse_id(text: &str) -> Result<u128, Problem> {
 }
 
 /// The confirmation on the page that a form leads to.
-fn done_notice(v: &Visitor, params: &Params) -> Markup {
+fn done_notice(v: &Visitor, params: &Params) -> Html {
     let message = v
         .language
         .lookup(&format!("money-done-{}", params.get("done")), None);

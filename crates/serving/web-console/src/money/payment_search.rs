@@ -15,7 +15,7 @@ use api_types::values::{MinorUnits, Uint64};
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use jiff::civil::Date;
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::time::{Duration, Instant};
 
 const PATH: &str = "/console/transfers";
@@ -24,7 +24,7 @@ const PAGE_SIZE: usize = 25;
 /// A page starts no further scan after this long.
 const SEARCH_TIME: Duration = Duration::from_millis(150);
 
-pub(super) fn filter_form(v: &Visitor, directory: &Directory, form: &Params) -> Markup {
+pub(super) fn filter_form(v: &Visitor, directory: &Directory, form: &Params) -> Html {
     let field = |name: &str, label: String| Field::new(name, label, form.get(name));
     let any = || std::iter::once((String::new(), t!(v, "payments-any")));
     let ledgers = directory
@@ -186,7 +186,7 @@ pub(super) async fn search(v: Visitor, form: Params) -> PageResult {
     Ok(v.page(&t!(v, "transfers"), content))
 }
 
-fn table(v: &Visitor, directory: &Directory, payments: &[Payment]) -> Markup {
+fn table(v: &Visitor, directory: &Directory, payments: &[Payment]) -> Html {
     let head = html! {
         th { (t!(v, "money-time")) }
         th { (t!(v, "from-and-to")) }

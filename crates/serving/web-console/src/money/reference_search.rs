@@ -7,10 +7,10 @@ use crate::problem::Problem;
 use crate::ui;
 use crate::visitor::Visitor;
 use api_types::payments::{PaymentPage, QueryPayments};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// A card for each payment whose reference is the search text, or `None` if there are none.
-pub(super) async fn results(v: &Visitor, form: &Params) -> Result<Option<Markup>, Problem> {
+pub(super) async fn results(v: &Visitor, form: &Params) -> Result<Option<Html>, Problem> {
     let reference = form.get("query");
     if !v.can("queryPayments") || !is_valid_reference(reference) {
         return Ok(None);

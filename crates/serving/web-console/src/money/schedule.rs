@@ -13,7 +13,7 @@ use crate::visitor::Visitor;
 use api_types::queries::Lookup;
 use api_types::schedule::{IdState, ScheduledTransfer, ScheduledTransferPage, TransferStates};
 use api_types::values::{Decimal, Id};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) async fn list(v: Visitor, params: Params) -> PageResult {
     let query = [("limit", &*PAGE_SIZE.to_string()), ("page", params.get("page"))];
@@ -42,7 +42,7 @@ pub(super) async fn list(v: Visitor, params: Params) -> PageResult {
     Ok(v.page(&t!(v, "schedule"), content))
 }
 
-fn cancel_link(v: &Visitor, id: Decimal) -> Markup {
+fn cancel_link(v: &Visitor, id: Decimal) -> Html {
     html! {
         @if v.can("cancelTransfers") {
             a.button.danger href={ "/console/schedule/" (id) "/cancel" } { (t!(v, "schedule-cancel")) }
@@ -50,7 +50,7 @@ fn cancel_link(v: &Visitor, id: Decimal) -> Markup {
     }
 }
 
-fn table(v: &Visitor, directory: &Directory, rows: &[ScheduledTransfer]) -> Markup {
+fn table(v: &Visitor, directory: &Directory, rows: &[ScheduledTransfer]) -> Html {
     let due = |row: &ScheduledTransfer| html! { a href={ "/console/transfers/" (row.id) } { (v.time(row.not_before)) } };
     let head = html! {
         th.secondary { (t!(v, "schedule-due")) }

@@ -17,7 +17,7 @@ use api_types::transactions::Posting;
 use api_types::transfers::{HoldState, StoredTransfer, TransferPage};
 use api_types::values::{Decimal, Id};
 use axum::extract::Path;
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::HashSet;
 
 pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> PageResult {
@@ -75,7 +75,7 @@ async fn payment_with_author(v: &Visitor, transfer: Option<&StoredTransfer>) -> 
         .ok()
 }
 
-fn author_fact(v: &Visitor, payment: Option<WholePayment>) -> (String, Markup) {
+fn author_fact(v: &Visitor, payment: Option<WholePayment>) -> (String, Html) {
     let author = payment.and_then(|it| it.booked_by);
     (t!(v, "payments-booked-by"), ui::user_text(author.as_deref()))
 }
@@ -94,7 +94,7 @@ async fn refunds(v: &Visitor, transfer: &StoredTransfer) -> Result<Vec<StoredTra
     Ok(page.transfers)
 }
 
-pub(super) fn figure(v: &Visitor, directory: &Directory, transfer: &Payment) -> Markup {
+pub(super) fn figure(v: &Visitor, directory: &Directory, transfer: &Payment) -> Html {
     html! {
         p.figure {
             strong { (v.amount(transfer.amount, directory.scale(transfer.ledger))) } " "
@@ -103,7 +103,7 @@ pub(super) fn figure(v: &Visitor, directory: &Directory, transfer: &Payment) -> 
     }
 }
 
-fn status(v: &Visitor, transfer: &StoredTransfer) -> Markup {
+fn status(v: &Visitor, transfer: &StoredTransfer) -> Html {
     let hold = transfer.hold.as_ref().map(|hold| hold.state);
     let refunds = transfer.refunds.as_ref().filter(|it| it.refunded.0 > 0);
     match (hold, refunds.map(|it| it.refundable.0)) {
@@ -120,12 +120,12 @@ fn status(v: &Visitor, transfer: &StoredTransfer) -> Markup {
     }
 }
 
-fn payment_state(v: &Visitor, chain: &Chain) -> Markup {
+fn payment_state(v: &Visitor, chain: &Chain) -> Html {
     html! { @if let Some(payment) = &chain.payment { (transfers::state_badge(v, payment.state)) } }
 }
 
 /// All legs of the transaction to which a transfer belongs.
-fn transaction_card(v: &Visitor, directory: &Directory, subject: &TransferInChain) -> Markup {
+fn transaction_card(v: &Visitor, directory: &Directory, subject: &TransferInChain) -> Html {
     let (chain, title) = (&subject.chain, t!(v, "transaction"));
     let id = subject
         .transfer
@@ -142,14 +142,14 @@ fn transaction_card(v: &Visitor, directory: &Directory, subject: &TransferInChai
     ui::card_with(&title, payment_state(v, chain), body)
 }
 
-fn held_transaction_actions(v: &Visitor, id: Decimal) -> Markup {
+fn held_transaction_actions(v: &Visitor, id: Decimal) -> Html {
     html! {
         @if v.can("captureTransaction") { a.button href={ "/console/transactions/" (id) "/capture" } { (t!(v, "capture-transaction")) } }
         @if v.can("voidTransaction") { a.button href={ "/console/transactions/" (id) "/void" } { (t!(v, "void-transaction")) } }
     }
 }
 
-fn actions(v: &Visitor, subject: &TransferInChain) -> Markup {
+fn actions(v: &Visitor, subject: &TransferInChain) -> Html {
     let (transfer, chain, is_whole) = (&subject.transfer, &subject.chain, !subject.has_hidden_legs);
     if let Some(id) = transfer.facts.transaction_id.filter(|_| chain.is_held()) {
         return html! { @if is_whole { p.actions { (held_transaction_actions(v, id)) } } };
@@ -183,12 +183,12 @@ fn actions(v: &Visitor, subject: &TransferInChain) -> Markup {
 }
 
 /// A link to another transfer, or nothing if the id is absent or zero.
-fn related(id: Option<Decimal>) -> Markup {
+fn related(id: Option<Decimal>) -> Html {
     html! { @if let Some(id) = id.filter(|id| id.0 != 0) { a.id href={ "/console/transfers/" (id) } { (short_id(id)) } } }
 }
 
 /// The rows that say who pays whom, and for what.
-pub(super) fn party_facts(v: &Visitor, directory: &Directory, transfer: &Payment) -> Vec<(String, Markup)> {
+pub(super) fn party_facts(v: &Visitor, directory: &Directory, transfer: &Payment) -> Vec<(String, Html)> {
     vec![
         (
             t!(v, "transfer-from"),
@@ -217,7 +217,7 @@ pub(super) fn party_facts(v: &Visitor, directory: &Directory, transfer: &Payment
     ]
 }
 
-fn facts(v: &Visitor, directory: &Directory, transfer: &StoredTransfer) -> Vec<(String, Markup)> {
+fn facts(v: &Visitor, directory: &Directory, transfer: &StoredTransfer) -> Vec<(String, Html)> {
     let (hold, refunds) = (transfer.hold.as_ref(), transfer.refunds.as_ref());
     let time = |time: Option<Decimal>| time.map(|time| v.time(time)).unwrap_or_default();
     let money = |amount: Option<Decimal>| match amount {
@@ -259,7 +259,7 @@ fn facts(v: &Visitor, directory: &Directory, transfer: &StoredTransfer) -> Vec<(
     facts
 }
 
-pub(super) fn postings_table(v: &Visitor, directory: &Directory, postings: &[Posting]) -> Markup {
+pub(super) fn postings_table(v: &Visitor, directory: &Directory, postings: &[Posting]) -> Html {
     let head = html! {
         th { (t!(v, "account")) }
         th.number { (t!(v, "debit")) }

@@ -11,7 +11,7 @@ use api_types::payments::{Party, PaymentFacts, PaymentState};
 use api_types::schedule::ScheduledTransfer;
 use api_types::transfers::{StoredTransfer, TransferKind, TransferPage};
 use api_types::values::Decimal;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 pub(super) const REFERENCE_CHARS_MAX: usize = 140;
@@ -105,7 +105,7 @@ impl Effect {
     }
 
     /// A badge for everything but an ordinary transfer.
-    pub(super) fn badge(self, v: &Visitor) -> Markup {
+    pub(super) fn badge(self, v: &Visitor) -> Html {
         let tone = match self {
             Self::Booked => return html! {},
             Self::Held => Tone::Warn,
@@ -128,7 +128,7 @@ pub(super) fn state_name(v: &Visitor, state: PaymentState) -> String {
     }
 }
 
-pub(super) fn state_badge(v: &Visitor, state: PaymentState) -> Markup {
+pub(super) fn state_badge(v: &Visitor, state: PaymentState) -> Html {
     let tone = match state {
         PaymentState::Held | PaymentState::PartlyRefunded => Tone::Warn,
         PaymentState::Booked => Tone::Good,
@@ -160,7 +160,7 @@ fn own_description(metadata: &Value) -> String {
 }
 
 /// The text of a transfer, or why it is withheld.
-pub(super) fn description(v: &Visitor, facts: &PaymentFacts, withheld: &Option<String>) -> Markup {
+pub(super) fn description(v: &Visitor, facts: &PaymentFacts, withheld: &Option<String>) -> Html {
     html! {
         (ui::user_text(facts.description.as_deref()))
         @if let Some(reason) = withheld { em { (label(v, "metadata", reason)) } }
@@ -168,7 +168,7 @@ pub(super) fn description(v: &Visitor, facts: &PaymentFacts, withheld: &Option<S
 }
 
 /// The description and the reference, below a row's accounts.
-pub(super) fn text_lines(v: &Visitor, facts: &PaymentFacts, withheld: &Option<String>) -> Markup {
+pub(super) fn text_lines(v: &Visitor, facts: &PaymentFacts, withheld: &Option<String>) -> Html {
     html! {
         div.muted { (description(v, facts, withheld)) }
         @if let Some(reference) = &facts.reference { div.muted { (t!(v, "money-reference")) ": " bdi { (reference) } } }
@@ -176,7 +176,7 @@ pub(super) fn text_lines(v: &Visitor, facts: &PaymentFacts, withheld: &Option<St
 }
 
 /// What a payment says about a party beyond its account, such as the customer of another bank.
-pub(super) fn stated_party(v: &Visitor, directory: &Directory, id: Decimal, party: &Option<Party>) -> Markup {
+pub(super) fn stated_party(v: &Visitor, directory: &Directory, id: Decimal, party: &Option<Party>) -> Html {
     let Some(party) = party else { return html! {} };
     let account = directory.account(id);
     let name = party
@@ -197,12 +197,12 @@ pub(super) fn stated_party(v: &Visitor, directory: &Directory, id: Decimal, part
 }
 
 /// A link to an account, followed by the party that the payment states for it.
-pub(crate) fn party_link(v: &Visitor, directory: &Directory, id: Decimal, party: &Option<Party>) -> Markup {
+pub(crate) fn party_link(v: &Visitor, directory: &Directory, id: Decimal, party: &Option<Party>) -> Html {
     let stated = stated_party(v, directory, id, party);
-    html! { (directory.link(v, id)) @if !stated.0.is_empty() { " (" (stated) ")" } }
+    html! { (directory.link(v, id)) @if !ui::is_empty(&stated) { " (" (stated) ")" } }
 }
 
-pub(super) fn metadata_details(v: &Visitor, metadata: &Option<Value>, withheld: &Option<String>) -> Markup {
+pub(super) fn metadata_details(v: &Visitor, metadata: &Option<Value>, withheld: &Option<String>) -> Html {
     html! {
         @match withheld.as_deref() {
             None => {}
@@ -216,7 +216,7 @@ pub(super) fn metadata_details(v: &Visitor, metadata: &Option<Value>, withheld: 
 }
 
 /// The row's time, as a link to its details. An expiry has no page of its own, so it leads to its hold.
-pub(super) fn time_link(v: &Visitor, row: &StoredTransfer) -> Markup {
+pub(super) fn time_link(v: &Visitor, row: &StoredTransfer) -> Html {
     let is_expiry = Effect::of(row) == Effect::Expired && row.pending_id.0 != 0;
     let id = if is_expiry { row.pending_id } else { row.id };
     html! {
@@ -232,7 +232,7 @@ pub(crate) fn counterparty(
     id: Decimal,
     party: &Option<Party>,
     is_pooled: bool,
-) -> Markup {
+) -> Html {
     match is_pooled && party.is_none() {
         true => html! { span.muted { (t!(v, "several-accounts")) } },
         false => party_link(v, directory, id, party),
@@ -240,7 +240,7 @@ pub(crate) fn counterparty(
 }
 
 /// The cell that names both accounts and the description.
-pub(super) fn parties(v: &Visitor, directory: &Directory, row: &Payment, effect: Effect) -> Markup {
+pub(super) fn parties(v: &Visitor, directory: &Directory, row: &Payment, effect: Effect) -> Html {
     html! {
         (party_link(v, directory, row.debit_account_id, &row.facts.debtor)) span.muted { " → " }
         (counterparty(v, directory, row.credit_account_id, &row.facts.creditor, row.facts.pooled)) " " (effect.badge(v))
@@ -248,7 +248,7 @@ pub(super) fn parties(v: &Visitor, directory: &Directory, row: &Payment, effect:
     }
 }
 
-pub(super) fn table(v: &Visitor, directory: &Directory, label: &str, rows: &[StoredTransfer]) -> Markup {
+pub(super) fn table(v: &Visitor, directory: &Directory, label: &str, rows: &[StoredTransfer]) -> Html {
     let head = html! {
         th.secondary { (t!(v, "money-time")) }
         th { (t!(v, "from-and-to")) }

@@ -9,7 +9,7 @@ use crate::visitor::Visitor;
 use api_types::accounts::Totals;
 use api_types::ledgers::{LedgerList, TrialBalance, TrialBalanceLine};
 use api_types::values::Decimal;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) async fn show(v: Visitor, params: Params) -> PageResult {
     let title = t!(v, "trial-balance");
@@ -54,7 +54,7 @@ pub(crate) fn table(
     lines: &[TrialBalanceLine],
     accounts: Decimal,
     totals: &Totals,
-) -> Markup {
+) -> Html {
     let cells = |accounts: Decimal, totals: &Totals| {
         let (debits, credits) = (totals.debits_posted, totals.credits_posted);
         html! {

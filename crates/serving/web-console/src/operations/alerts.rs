@@ -7,7 +7,7 @@ use crate::params::{Params, encode, url};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use axum::extract::Path;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 pub(crate) const PATH: &str = "/console/alerts";
@@ -58,7 +58,7 @@ pub(crate) fn link(alert: &Value) -> String {
     )
 }
 
-fn alert_table(v: &Visitor, alerts: &[Value]) -> Markup {
+fn alert_table(v: &Visitor, alerts: &[Value]) -> Html {
     let head = html! {
         th { (t!(v, "alerts-alert")) }
         th { (t!(v, "alerts-severity")) }
@@ -81,7 +81,7 @@ fn alert_table(v: &Visitor, alerts: &[Value]) -> Markup {
     ui::table(&t!(v, "alerts"), head, rows)
 }
 
-pub(super) fn severity(v: &Visitor, name: &str) -> Markup {
+pub(super) fn severity(v: &Visitor, name: &str) -> Html {
     match name {
         "page" => ui::badge(Tone::Bad, &t!(v, "alerts-page")),
         "ticket" => ui::badge(Tone::Warn, &t!(v, "alerts-ticket")),
@@ -90,7 +90,7 @@ pub(super) fn severity(v: &Visitor, name: &str) -> Markup {
     }
 }
 
-fn summary(v: &Visitor, context: &Value) -> Markup {
+fn summary(v: &Visitor, context: &Value) -> Html {
     let runbook = context.text("runbook");
     let is_url = runbook.starts_with("https://") || runbook.starts_with("http://");
     let resolved = match context["resolved"].is_null() {
@@ -117,7 +117,7 @@ fn summary(v: &Visitor, context: &Value) -> Markup {
     }
 }
 
-fn event_table(v: &Visitor, events: &[Value]) -> Markup {
+fn event_table(v: &Visitor, events: &[Value]) -> Html {
     let head = html! { th { (t!(v, "alerts-event")) } th.number { (t!(v, "ops-time")) } };
     let rows = html! {
         @for event in events {

@@ -6,7 +6,7 @@ use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::ui::{self, Line, TimeChart, Tone};
 use crate::visitor::Visitor;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 pub(super) const PATH: &str = "/console/autoscale";
@@ -43,7 +43,7 @@ fn count(v: &Visitor, value: &Value) -> String {
     }
 }
 
-fn summary(v: &Visitor, planner: &Value) -> Markup {
+fn summary(v: &Visitor, planner: &Value) -> Html {
     let (decision, plan) = (&planner["decision"], &planner["decision"]["plan"]);
     let readers = html! {
         @for reader in planner.list("readers") {
@@ -75,7 +75,7 @@ fn summary(v: &Visitor, planner: &Value) -> Markup {
 }
 
 /// The last 24 hours and the next 24.
-fn chart(v: &Visitor, planner: &Value) -> Markup {
+fn chart(v: &Visitor, planner: &Value) -> Html {
     let start = planner["decision"].number("time").saturating_sub(DAY_NS);
     let line = |style, label, list: &str, field: &str| {
         let point = |it: &Value| {
@@ -106,7 +106,7 @@ fn chart(v: &Visitor, planner: &Value) -> Markup {
     }
 }
 
-fn log_table(v: &Visitor, entries: &[Value]) -> Markup {
+fn log_table(v: &Visitor, entries: &[Value]) -> Html {
     let columns = [
         ("load_readers", t!(v, "autoscale-by-load")),
         ("forecast_readers", t!(v, "autoscale-by-forecast")),

@@ -9,7 +9,7 @@ use crate::problem::Problem;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use axum::http::Method;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 pub(super) const PATH: &str = "/console/backups";
@@ -59,7 +59,7 @@ pub(super) async fn show(v: Visitor) -> PageResult {
     Ok(v.page(&t!(v, "ops-backups"), content))
 }
 
-fn panels(v: &Visitor, reading: &Result<Value, Problem>) -> Markup {
+fn panels(v: &Visitor, reading: &Result<Value, Problem>) -> Html {
     match reading {
         Err(problem) => html! { section.card { (ui::failed(v, problem)) } },
         Ok(backups) if backups["archive"].is_null() => html! {
@@ -74,7 +74,7 @@ fn panels(v: &Visitor, reading: &Result<Value, Problem>) -> Markup {
     }
 }
 
-fn figures(v: &Visitor, backups: &Value) -> Markup {
+fn figures(v: &Visitor, backups: &Value) -> Html {
     let archive = &backups["archive"];
     let note = |key: &str| html! { p.muted { (t!(v, key)) } };
     let lag = decimal(v, &archive["lag_seconds"], 1);
@@ -90,7 +90,7 @@ fn figures(v: &Visitor, backups: &Value) -> Markup {
     }
 }
 
-fn drills(v: &Visitor, backups: &Value) -> Markup {
+fn drills(v: &Visitor, backups: &Value) -> Html {
     let start = html! {
         @if backups["drill_running"] == true {
             (ui::badge(Tone::Neutral, &t!(v, "ops-drill-running")))
@@ -129,7 +129,7 @@ fn drills(v: &Visitor, backups: &Value) -> Markup {
     ui::card_with(&t!(v, "ops-drills"), start, body)
 }
 
-fn base_backups(v: &Visitor, backups: &Value) -> Markup {
+fn base_backups(v: &Visitor, backups: &Value) -> Html {
     let head = html! {
         th { (t!(v, "ops-time")) }
         th.secondary { (t!(v, "ops-names")) }

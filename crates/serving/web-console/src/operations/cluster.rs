@@ -8,7 +8,7 @@ use crate::params::{Params, url};
 use crate::problem::Problem;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -46,7 +46,7 @@ pub(super) async fn show(v: Visitor) -> PageResult {
 }
 
 /// One tile for each host. A node and a PostgreSQL server that have the same name share a host.
-pub(crate) fn hosts(v: &Visitor, map: Result<&Value, &Problem>) -> Markup {
+pub(crate) fn hosts(v: &Visitor, map: Result<&Value, &Problem>) -> Html {
     let map = match map {
         Ok(map) => map,
         Err(problem) => return ui::failed(v, problem),
@@ -66,7 +66,7 @@ pub(crate) fn hosts(v: &Visitor, map: Result<&Value, &Problem>) -> Markup {
     }
 }
 
-fn host(v: &Visitor, name: &str, node: Option<&Value>, server: Option<&Value>) -> Markup {
+fn host(v: &Visitor, name: &str, node: Option<&Value>, server: Option<&Value>) -> Html {
     let state = |one: &Value| {
         let role = t!(v, &format!("ops-role-{}", one.text("role")));
         match (one["reachable"] == true, one.text("role")) {
@@ -98,7 +98,7 @@ fn host(v: &Visitor, name: &str, node: Option<&Value>, server: Option<&Value>) -
     }
 }
 
-fn handover_form(v: &Visitor, map: &Value) -> Markup {
+fn handover_form(v: &Visitor, map: &Value) -> Html {
     let standbys = map
         .list("nodes")
         .iter()
@@ -139,7 +139,7 @@ pub(super) async fn hand_over(v: Visitor, form: Params) -> PageResult {
     Ok(v.page(&t!(v, "ops-handover"), content))
 }
 
-fn report_table(v: &Visitor, reports: Result<&Value, &Problem>) -> Markup {
+fn report_table(v: &Visitor, reports: Result<&Value, &Problem>) -> Html {
     let reports = match reports.map(|list| list.list("reports")) {
         Ok([]) => return ui::empty(&t!(v, "ops-no-reports"), html! {}),
         Ok(reports) => reports,
@@ -156,7 +156,7 @@ fn report_table(v: &Visitor, reports: Result<&Value, &Problem>) -> Markup {
     ui::table(&t!(v, "ops-reports"), head, rows)
 }
 
-fn report_row(v: &Visitor, report: &Value) -> Markup {
+fn report_row(v: &Visitor, report: &Value) -> Html {
     // A newer node may report a value that this one has no words for.
     let translated = |field: &str| {
         let key = format!("ops-{field}-{}", report.text(field));

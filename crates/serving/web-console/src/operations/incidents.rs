@@ -10,7 +10,7 @@ use crate::visitor::Visitor;
 use axum::extract::Path;
 use axum::http::header;
 use axum::response::IntoResponse as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 pub(super) const PATH: &str = "/console/incidents";
@@ -37,7 +37,7 @@ pub(super) async fn open(v: Visitor, form: Params) -> PageResult {
     }
 }
 
-async fn list_page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn list_page(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let list = v.get(&url(API, &[("before", form.get("before"))])).await;
     let report = read_promptly(v, "/cluster/incident-report").await;
     monitored_page(v, &t!(v, "incidents"), list, |list| {
@@ -70,11 +70,11 @@ async fn list_page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
 }
 
 /// Unlike other forms, these work without a writer.
-fn form_to(action: &str, fields: Markup) -> Markup {
+fn form_to(action: &str, fields: Html) -> Html {
     html! { form method="post" action=(action) { fieldset.fields { (fields) } } }
 }
 
-fn status_badge(v: &Visitor, status: &str) -> Markup {
+fn status_badge(v: &Visitor, status: &str) -> Html {
     let tone = match status {
         "open" | "overdue" => Tone::Bad,
         "acknowledged" => Tone::Warn,
@@ -84,7 +84,7 @@ fn status_badge(v: &Visitor, status: &str) -> Markup {
     ui::badge(tone, &t!(v, &format!("incidents-status-{status}")))
 }
 
-fn incident_table(v: &Visitor, incidents: &[Value]) -> Markup {
+fn incident_table(v: &Visitor, incidents: &[Value]) -> Html {
     let head = html! {
         th { (t!(v, "incidents-incident")) }
         th { (t!(v, "incidents-status")) }
@@ -104,7 +104,7 @@ fn incident_table(v: &Visitor, incidents: &[Value]) -> Markup {
     ui::table(&t!(v, "incidents"), head, rows)
 }
 
-fn report_cards(v: &Visitor, report: &Value) -> Markup {
+fn report_cards(v: &Visitor, report: &Value) -> Html {
     let percent = json!(100.0 * report["yearly_budget_spent"].as_f64().unwrap_or_default());
     let security = html! {
         @if report.list("security_incidents").is_empty() { "0" }
@@ -157,7 +157,7 @@ fn report_cards(v: &Visitor, report: &Value) -> Markup {
     }
 }
 
-fn action_table(v: &Visitor, actions: &[Value]) -> Markup {
+fn action_table(v: &Visitor, actions: &[Value]) -> Html {
     let head = html! {
         th { (t!(v, "incidents-action")) }
         th { (t!(v, "incidents-owner")) }
@@ -183,7 +183,7 @@ fn action_table(v: &Visitor, actions: &[Value]) -> Markup {
     ui::table(&t!(v, "incidents-actions"), head, rows)
 }
 
-fn step_form(v: &Visitor, id: &str, step: &str, fields: Markup) -> Markup {
+fn step_form(v: &Visitor, id: &str, step: &str, fields: Html) -> Html {
     let button = html! { p.actions { button { (t!(v, &format!("incidents-step-{step}"))) } } };
     form_to(&link(id), html! { (ui::hidden("step", step)) (fields) (button) })
 }
@@ -230,7 +230,7 @@ pub(super) async fn download_review(v: Visitor, Path(id): Path<String>) -> PageR
     Ok((headers, details.text("review").to_owned()).into_response())
 }
 
-async fn incident_page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> PageResult {
+async fn incident_page(v: &Visitor, id: &str, form: &Params, notice: Html) -> PageResult {
     let details = v.get(&format!("{API}/{}", encode(id))).await?;
     let (incident, may_act) = (&details["incident"], v.can("takeIncidentStep"));
     let (id, is_open) = (incident.text("id"), incident["resolved"].is_null());
@@ -273,7 +273,7 @@ async fn incident_page(v: &Visitor, id: &str, form: &Params, notice: Markup) -> 
     Ok(v.page(id, content))
 }
 
-fn summary(v: &Visitor, details: &Value) -> Markup {
+fn summary(v: &Visitor, details: &Value) -> Html {
     let incident = &details["incident"];
     let facts = ui::facts(&[
         (
@@ -316,7 +316,7 @@ fn summary(v: &Visitor, details: &Value) -> Markup {
     )
 }
 
-fn timeline(v: &Visitor, entries: &[Value]) -> Markup {
+fn timeline(v: &Visitor, entries: &[Value]) -> Html {
     let head = html! { th { (t!(v, "ops-time")) } th { (t!(v, "alerts-event")) } };
     let rows = html! {
         @for entry in entries {

@@ -6,7 +6,7 @@ use crate::layout::PageResult;
 use crate::params::{Params, url};
 use crate::ui::{self, Line, TimeChart};
 use crate::visitor::Visitor;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ pub(super) async fn show(v: Visitor, query: Params) -> PageResult {
 }
 
 /// One line for each value of a field, in lines per minute. The legend has the totals.
-fn chart(v: &Visitor, volume: &Value, field: &str, title: &str) -> Markup {
+fn chart(v: &Visitor, volume: &Value, field: &str, title: &str) -> Html {
     let mut sums: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for series in volume.list("series") {
         let (counts, sum) = (series.list("counts"), sums.entry(series.text(field)).or_default());

@@ -8,7 +8,7 @@ use crate::problem::Problem;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use std::collections::HashMap;
 
@@ -32,7 +32,7 @@ pub(super) fn monitored_page(
     v: &Visitor,
     title: &str,
     data: Result<Value, Problem>,
-    render: impl FnOnce(&Value) -> Markup,
+    render: impl FnOnce(&Value) -> Html,
 ) -> PageResult {
     let content = match data {
         Err(problem) if problem.is_not_found() => html! {
@@ -102,7 +102,7 @@ pub(super) async fn show_logs(v: Visitor, query: Params) -> PageResult {
 }
 
 /// Reads log lines. An invalid filter gives no lines and a notice, so that the form stays on the page.
-async fn read_unless_invalid(v: &Visitor, path: &str) -> (Result<Value, Problem>, Option<Markup>) {
+async fn read_unless_invalid(v: &Visitor, path: &str) -> (Result<Value, Problem>, Option<Html>) {
     match v.get(path).await {
         Err(problem) if problem.status == 400 => (Ok(Value::Null), Some(ui::problem_notice(v, &problem))),
         result => (result, None),
@@ -141,7 +141,7 @@ pub(super) async fn show_traces(v: Visitor, query: Params) -> PageResult {
 }
 
 /// A link to the request of a line, with a period that has the line in its middle.
-fn trace_link(line: &Value, text: &str) -> Markup {
+fn trace_link(line: &Value, text: &str) -> Html {
     let until = line.number("time") + u128::from(PERIODS[0].0) * MINUTE_NS / 2;
     let href = url(
         TRACES,
@@ -154,7 +154,7 @@ fn milliseconds(v: &Visitor, value: &Value) -> String {
     format!("{}\u{a0}{}", decimal(v, value, 1), t!(v, "overview-milliseconds"))
 }
 
-pub(super) fn request_table<'a>(v: &Visitor, lines: impl ExactSizeIterator<Item = &'a Value>) -> Markup {
+pub(super) fn request_table<'a>(v: &Visitor, lines: impl ExactSizeIterator<Item = &'a Value>) -> Html {
     if lines.len() == 0 {
         return ui::empty(&t!(v, "traces-none"), html! {});
     }
@@ -183,7 +183,7 @@ pub(super) fn request_table<'a>(v: &Visitor, lines: impl ExactSizeIterator<Item 
     ui::table(&t!(v, "traces-slow"), head, rows)
 }
 
-fn stage_card(v: &Visitor, line: &Value) -> Markup {
+fn stage_card(v: &Visitor, line: &Value) -> Html {
     let title = t!(
         v,
         "traces-took",
@@ -210,7 +210,7 @@ fn stage_card(v: &Visitor, line: &Value) -> Markup {
 }
 
 /// Says which lines are missing from a list.
-pub(super) fn gaps(v: &Visitor, logs: &Value) -> Markup {
+pub(super) fn gaps(v: &Visitor, logs: &Value) -> Html {
     html! {
         @for (host, reason) in logs["unreadable_hosts"].as_object().into_iter().flatten() {
             (ui::notice(Tone::Warn, html! {
@@ -222,7 +222,7 @@ pub(super) fn gaps(v: &Visitor, logs: &Value) -> Markup {
     }
 }
 
-pub(super) fn line_table(v: &Visitor, logs: &Value, is_newest_first: bool) -> Markup {
+pub(super) fn line_table(v: &Visitor, logs: &Value, is_newest_first: bool) -> Html {
     let mut lines: Vec<&Value> = logs.list("lines").iter().collect();
     if is_newest_first {
         lines.reverse();
@@ -251,7 +251,7 @@ pub(super) fn line_table(v: &Visitor, logs: &Value, is_newest_first: bool) -> Ma
     }
 }
 
-fn line_row(v: &Visitor, line: &Value, count: usize) -> Markup {
+fn line_row(v: &Visitor, line: &Value, count: usize) -> Html {
     let tone = match line.text("level") {
         "fatal" | "error" => Tone::Bad,
         "warn" => Tone::Warn,

@@ -4,11 +4,11 @@ use super::decimal;
 use crate::json::Json as _;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 /// Renders the response of `/cluster/regions`. It is empty without regions.
-pub(super) fn card(v: &Visitor, map: &Value) -> Markup {
+pub(super) fn card(v: &Visitor, map: &Value) -> Html {
     let (regions, state) = (map.list("regions"), &map["state"]);
     if regions.is_empty() {
         return html! {};
@@ -27,7 +27,7 @@ pub(super) fn card(v: &Visitor, map: &Value) -> Markup {
     html! { div id="regions" data-poll { (ui::card(&t!(v, "ops-regions"), content)) } }
 }
 
-fn tile(v: &Visitor, region: &Value, state: &Value) -> Markup {
+fn tile(v: &Visitor, region: &Value, state: &Value) -> Html {
     let (role, is_deposed) = (region.text("role"), region["deposed"] == true);
     let name = t!(v, &format!("ops-region-{role}"));
     let badge = match role {
@@ -50,7 +50,7 @@ fn tile(v: &Visitor, region: &Value, state: &Value) -> Markup {
     }
 }
 
-fn failover_table(v: &Visitor, failovers: &[Value]) -> Markup {
+fn failover_table(v: &Visitor, failovers: &[Value]) -> Html {
     let head = html! {
         th { (t!(v, "ops-time")) }
         th { (t!(v, "ops-region-new-home")) }

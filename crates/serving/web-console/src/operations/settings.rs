@@ -4,7 +4,7 @@ use crate::json::Json as _;
 use crate::layout::PageResult;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub(super) async fn show(v: Visitor) -> PageResult {
     Ok(v.page(&t!(v, "ops-settings"), content))
 }
 
-fn version_card(v: &Visitor, version: &Value, previous: &Value, is_current: bool) -> Markup {
+fn version_card(v: &Visitor, version: &Value, previous: &Value, is_current: bool) -> Html {
     let (old, new) = (&previous["settings"], &version["settings"]);
     let all = [old, new].into_iter().filter_map(Value::as_object).flatten();
     let names: BTreeSet<&str> = all.map(|(name, _)| name.as_str()).collect();

@@ -4,7 +4,7 @@ use crate::json::Json as _;
 use crate::problem::Problem;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 pub(super) async fn count(v: &Visitor) -> Result<usize, Problem> {
@@ -28,7 +28,7 @@ pub(crate) fn condition(shard: &Value) -> (Tone, &'static str) {
 }
 
 /// Renders the response of `/v1/shards`. It is empty without added shards.
-pub(super) fn card(v: &Visitor, list: &Value) -> Markup {
+pub(super) fn card(v: &Visitor, list: &Value) -> Html {
     let (title, shards) = (t!(v, "ops-shards"), list.list("shards"));
     if shards.len() < 2 {
         return html! {};

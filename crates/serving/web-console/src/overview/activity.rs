@@ -5,13 +5,13 @@ use crate::operations::decimal;
 use crate::problem::Problem;
 use crate::ui;
 use crate::visitor::Visitor;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 /// A sparkline is too small to show more points.
 const POINTS_MAX: usize = 120;
 
-pub(super) fn figures(v: &Visitor, activity: Result<&Value, &Problem>) -> Markup {
+pub(super) fn figures(v: &Visitor, activity: Result<&Value, &Problem>) -> Html {
     let activity = match activity {
         Ok(activity) => activity,
         Err(problem) => return ui::card(&t!(v, "overview-activity"), ui::failed(v, problem)),

@@ -10,7 +10,7 @@ use api_types::ledgers::{LedgerList, TrialBalance};
 use api_types::queries::{Order, Query};
 use api_types::transfers::{TransferKind, TransferPage};
 use futures::future::try_join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Each ledger's totals cost a scan of the accounts.
 const LEDGERS_MAX: usize = 6;
@@ -18,7 +18,7 @@ const TRANSFERS_MAX: usize = 5;
 /// Enough to look past an hour of the probe's transfers.
 const TRANSFERS_READ: u32 = 100;
 
-pub(super) async fn ledgers(v: &Visitor) -> Markup {
+pub(super) async fn ledgers(v: &Visitor) -> Html {
     if !v.can("listLedgers") || !v.can("trialBalance") {
         return html! {};
     }
@@ -32,7 +32,7 @@ pub(super) async fn ledgers(v: &Visitor) -> Markup {
     ui::card_with(&t!(v, "overview-ledgers"), link, body)
 }
 
-async fn ledger_table(v: &Visitor) -> Result<Markup, Problem> {
+async fn ledger_table(v: &Visitor) -> Result<Html, Problem> {
     let list: LedgerList = v.get_as("/v1/ledgers").await?;
     let ledgers: Vec<_> = list
         .ledgers
@@ -62,7 +62,7 @@ async fn ledger_table(v: &Visitor) -> Result<Markup, Problem> {
     })
 }
 
-fn ledger_row(v: &Visitor, balance: &TrialBalance) -> Markup {
+fn ledger_row(v: &Visitor, balance: &TrialBalance) -> Html {
     let TrialBalance { ledger, totals, .. } = balance;
     // The totals of some accounts need not balance.
     let verdict = match (balance.restricted, totals.is_balanced()) {
@@ -86,7 +86,7 @@ fn ledger_row(v: &Visitor, balance: &TrialBalance) -> Markup {
     }
 }
 
-pub(super) async fn latest_transfers(v: &Visitor) -> Markup {
+pub(super) async fn latest_transfers(v: &Visitor) -> Html {
     if !v.can("queryTransfers") {
         return html! {};
     }
@@ -96,7 +96,7 @@ pub(super) async fn latest_transfers(v: &Visitor) -> Markup {
     ui::card(&t!(v, "overview-latest"), body)
 }
 
-async fn transfer_table(v: &Visitor) -> Result<Markup, Problem> {
+async fn transfer_table(v: &Visitor) -> Result<Html, Problem> {
     let query = Query {
         order: Some(Order::NewestFirst),
         limit: Some(TRANSFERS_READ),

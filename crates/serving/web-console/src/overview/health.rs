@@ -6,7 +6,7 @@ use crate::operations::{alerts, decimal, is_archive_late, shards};
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use api_types::problems::ActiveProblems;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 const CLUSTER: &str = "/console/cluster";
@@ -174,7 +174,7 @@ pub(super) fn findings(v: &Visitor, readings: &Readings) -> Vec<Finding> {
     findings.0
 }
 
-pub(super) fn headline(v: &Visitor, readings: &Readings, findings: &[Finding]) -> Markup {
+pub(super) fn headline(v: &Visitor, readings: &Readings, findings: &[Finding]) -> Html {
     let worst = findings.first().map(|finding| finding.tone);
     let (tone, sentence) = match (&readings.ready, worst) {
         (Some(Err(_)), _) | (_, Some(Tone::Bad)) => (Tone::Bad, t!(v, "overview-failing")),
@@ -227,7 +227,7 @@ fn facts(v: &Visitor, readings: &Readings) -> Vec<String> {
     facts
 }
 
-pub(super) fn attention(v: &Visitor, findings: &[Finding]) -> Markup {
+pub(super) fn attention(v: &Visitor, findings: &[Finding]) -> Html {
     let body = html! {
         @if findings.is_empty() { (ui::empty(&t!(v, "overview-no-findings"), html! {})) } @else {
             ul.findings {

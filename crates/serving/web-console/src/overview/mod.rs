@@ -14,7 +14,7 @@ use crate::ui;
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 /// Serves the polled panels alone, because the ledgers' totals are too expensive to poll.
@@ -100,13 +100,7 @@ async fn show_live(v: Visitor) -> Response {
     page(&v, &readings, &html! {}, &html! {}, &transfers)
 }
 
-fn page(
-    v: &Visitor,
-    readings: &Readings,
-    waiting: &Markup,
-    ledgers: &Markup,
-    transfers: &Markup,
-) -> Response {
+fn page(v: &Visitor, readings: &Readings, waiting: &Html, ledgers: &Html, transfers: &Html) -> Response {
     let findings = health::findings(v, readings);
     let content = html! {
         (waiting)
@@ -120,7 +114,7 @@ fn page(
             }
             (ledgers)
         }
-        @if !transfers.0.is_empty() { div id="latest" data-poll=(LIVE) { (transfers) } }
+        @if !ui::is_empty(transfers) { div id="latest" data-poll=(LIVE) { (transfers) } }
         @if let Some(map) = &readings.map {
             @let link = html! { a href="/console/cluster" { (t!(v, "ops-cluster")) } };
             div id="hosts" data-poll=(LIVE) { (ui::card_with(&t!(v, "ops-hosts"), link, hosts(v, map.as_ref()))) }

@@ -11,7 +11,7 @@ use api_types::compliance::cases::ComplianceCaseList;
 use api_types::compliance::reconciliation::ReconciliationList;
 use api_types::compliance::report::{Report, Status};
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Longer queues are shown as "99+".
 const COUNT_MAX: usize = 99;
@@ -76,7 +76,7 @@ async fn count(v: &Visitor, kind: Kind) -> Result<usize, Problem> {
 }
 
 /// `None` if nothing waits for the visitor. A queue that cannot be read is never taken for empty.
-async fn row(v: &Visitor, queue: &Queue) -> Option<Markup> {
+async fn row(v: &Visitor, queue: &Queue) -> Option<Html> {
     if !v.can(queue.operation) {
         return None;
     }
@@ -90,7 +90,7 @@ async fn row(v: &Visitor, queue: &Queue) -> Option<Markup> {
     Some(html! { li { (badge) a href=(queue.href) { (t!(v, queue.label)) } } })
 }
 
-pub(super) async fn panel(v: &Visitor) -> Markup {
+pub(super) async fn panel(v: &Visitor) -> Html {
     let reads: Vec<_> = QUEUES.iter().map(|queue| row(v, queue)).collect();
     let rows = join_all(reads).await;
     let shortcuts = html! {

@@ -8,7 +8,7 @@ use crate::visitor::Visitor;
 use api_types::payment_files::{PaymentMapping, SetPaymentMapping};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const API_PATH: &str = "/v1/payment-mapping";
 
@@ -41,7 +41,7 @@ pub(super) async fn save(v: Visitor, form: Params) -> PageResult {
     }
 }
 
-fn page(v: &Visitor, text: &str, notice: Markup) -> Response {
+fn page(v: &Visitor, text: &str, notice: Html) -> Response {
     let back = html! { a.button href=(PATH) { (t!(v, "files-back")) } };
     let content = html! {
         (notice)

@@ -7,7 +7,7 @@ use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use api_types::payment_files::{FilePayment, ReceiptList, ReceiptPage, ReceiptStatus, ReceiptSummary};
 use axum::extract::Path;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const PAGE_SIZE: &str = "50";
 
@@ -16,7 +16,7 @@ pub(super) async fn list(v: Visitor, params: Params) -> PageResult {
 }
 
 /// The upload form and the receipts, below a notice.
-pub(super) async fn index(v: &Visitor, params: &Params, notice: Markup) -> PageResult {
+pub(super) async fn index(v: &Visitor, params: &Params, notice: Html) -> PageResult {
     let page: ReceiptList = v
         .get_as(&url(
             "/v1/payment-files",
@@ -51,7 +51,7 @@ pub(super) async fn index(v: &Visitor, params: &Params, notice: Markup) -> PageR
     Ok(v.page(&t!(v, "files"), content))
 }
 
-fn page_links(v: &Visitor, path: &str, params: &Params, next_page: Option<&str>) -> Markup {
+fn page_links(v: &Visitor, path: &str, params: &Params, next_page: Option<&str>) -> Html {
     let link = |token: &str| url(path, &[("refused", params.get("refused")), ("page", token)]);
     let first = (!params.get("page").is_empty()).then(|| link(""));
     ui::pagination(v, first.as_deref(), next_page.map(link).as_deref())
@@ -72,7 +72,7 @@ fn format_name(receipt: &ReceiptSummary) -> &str {
     }
 }
 
-fn table(v: &Visitor, receipts: &[ReceiptSummary]) -> Markup {
+fn table(v: &Visitor, receipts: &[ReceiptSummary]) -> Html {
     let head = html! {
         th { (t!(v, "files-started")) }
         th.secondary { (t!(v, "files-uploader")) }
@@ -135,7 +135,7 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
     Ok(v.page(&t!(v, "files-receipt"), content))
 }
 
-fn summary(v: &Visitor, receipt: &ReceiptSummary) -> Markup {
+fn summary(v: &Visitor, receipt: &ReceiptSummary) -> Html {
     let facts = [
         (t!(v, "files-outcome"), tables::counts(v, &receipt.counts, false)),
         (

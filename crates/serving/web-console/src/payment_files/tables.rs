@@ -3,7 +3,7 @@
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use api_types::payment_files::{FilePayment, FilePaymentOutcome as Outcome, PaymentCounts};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeMap;
 
 fn tone(outcome: Outcome) -> Tone {
@@ -26,7 +26,7 @@ fn outcome_label(v: &Visitor, outcome: Outcome, is_plan: bool) -> String {
 }
 
 /// A badge for each outcome that occurs.
-pub(super) fn counts(v: &Visitor, counts: &PaymentCounts, is_plan: bool) -> Markup {
+pub(super) fn counts(v: &Visitor, counts: &PaymentCounts, is_plan: bool) -> Html {
     let counts = [
         (Outcome::Paid, counts.paid),
         (Outcome::Scheduled, counts.scheduled),
@@ -47,7 +47,7 @@ pub(super) fn counts(v: &Visitor, counts: &PaymentCounts, is_plan: bool) -> Mark
 }
 
 /// The API gives amounts with a decimal point.
-fn amount(v: &Visitor, payment: &FilePayment) -> Markup {
+fn amount(v: &Visitor, payment: &FilePayment) -> Html {
     let text = payment.details.amount.as_deref().unwrap_or_default();
     let scale = text.split_once('.').map_or(0, |(_, decimals)| decimals.len());
     html! {
@@ -71,7 +71,7 @@ fn sum(v: &Visitor, amounts: &[&str], currency: &str) -> Option<String> {
 }
 
 /// The total of some payments in each currency.
-pub(super) fn totals(v: &Visitor, payments: &[&FilePayment]) -> Markup {
+pub(super) fn totals(v: &Visitor, payments: &[&FilePayment]) -> Html {
     let mut by_currency: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for details in payments.iter().map(|it| &it.details) {
         if let Some((currency, amount)) = details.currency.as_deref().zip(details.amount.as_deref()) {
@@ -85,7 +85,7 @@ pub(super) fn totals(v: &Visitor, payments: &[&FilePayment]) -> Markup {
     }
 }
 
-fn outcome(v: &Visitor, payment: &FilePayment, is_plan: bool) -> Markup {
+fn outcome(v: &Visitor, payment: &FilePayment, is_plan: bool) -> Html {
     let code = payment.reason_code.as_deref().unwrap_or_default();
     html! {
         @if payment.details.needs_confirmation == Some(true) {
@@ -103,7 +103,7 @@ fn outcome(v: &Visitor, payment: &FilePayment, is_plan: bool) -> Markup {
     }
 }
 
-pub(super) fn payments(v: &Visitor, label: &str, payments: &[&FilePayment], is_plan: bool) -> Markup {
+pub(super) fn payments(v: &Visitor, label: &str, payments: &[&FilePayment], is_plan: bool) -> Html {
     let head = html! {
         th { (t!(v, "files-line")) }
         th.secondary { (t!(v, "files-reference")) }

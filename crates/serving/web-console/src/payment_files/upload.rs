@@ -14,7 +14,7 @@ use api_types::payment_files::{FilePayment, FilePaymentOutcome, PaymentFileOutco
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 /// A plan shows this many payments that need attention, and this many others.
@@ -45,7 +45,7 @@ async fn send(v: &Visitor, form: &Upload, path: &str) -> Result<Value, Problem> 
 }
 
 /// The form in which the visitor chooses a file.
-pub(super) fn form(v: &Visitor) -> Markup {
+pub(super) fn form(v: &Visitor) -> Html {
     let choices =
         ["refuse", "wait", "schedule", "book"].map(|name| (name, t!(v, &format!("files-later-{name}"))));
     let as_mapped = t!(v, "files-encoding-mapped");
@@ -104,7 +104,7 @@ pub(super) async fn pay(v: Visitor, request: Request) -> PageResult {
     }
 }
 
-fn plan_page(v: &Visitor, form: &Upload, plan: &PaymentFileOutcome) -> Markup {
+fn plan_page(v: &Visitor, form: &Upload, plan: &PaymentFileOutcome) -> Html {
     let (payments, counts) = (&plan.payments, &plan.counts);
     let (suspected, rest): (Vec<&FilePayment>, Vec<_>) = payments
         .iter()
@@ -155,7 +155,7 @@ fn plan_page(v: &Visitor, form: &Upload, plan: &PaymentFileOutcome) -> Markup {
     multipart::form(v, PATH, fields)
 }
 
-fn plan_section(v: &Visitor, title: &str, hint: Markup, payments: &[&FilePayment]) -> Markup {
+fn plan_section(v: &Visitor, title: &str, hint: Html, payments: &[&FilePayment]) -> Html {
     let shown = &payments[..payments.len().min(ROWS_MAX)];
     let extent = t!(
         v,

@@ -11,7 +11,7 @@ use crate::ui;
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schema::{prose, resolve};
 use serde_json::Value;
 
@@ -65,7 +65,7 @@ impl<'a> Operation<'a> {
             .map(|(key, _)| key)
     }
 
-    fn method_badge(&self) -> Markup {
+    fn method_badge(&self) -> Html {
         html! { span class={ "method " (self.method) } { (self.method.to_uppercase()) } }
     }
 }
@@ -95,7 +95,7 @@ async fn show(v: Visitor, query: Params) -> PageResult {
     Ok(v.page(id, details(&v, &specification, &operation)))
 }
 
-fn index(v: &Visitor, specification: &Value) -> Markup {
+fn index(v: &Visitor, specification: &Value) -> Html {
     html! {
         section.card {
             p lang="en" { (prose(specification["info"].text("description"))) }
@@ -120,7 +120,7 @@ fn index(v: &Visitor, specification: &Value) -> Markup {
     }
 }
 
-fn details(v: &Visitor, specification: &Value, operation: &Operation<'_>) -> Markup {
+fn details(v: &Visitor, specification: &Value, operation: &Operation<'_>) -> Html {
     let object = operation.object;
     let parameters = object.list("parameters");
     let (successes, errors): (Vec<_>, Vec<_>) =

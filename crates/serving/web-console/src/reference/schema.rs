@@ -3,7 +3,7 @@
 use super::members;
 use crate::json::Json as _;
 use crate::visitor::Visitor;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 /// Bounds the page even if a schema contains itself.
@@ -18,11 +18,11 @@ pub(super) fn resolve<'a>(specification: &'a Value, value: &'a Value) -> &'a Val
 }
 
 /// Text in which backticks enclose code.
-pub(super) fn prose(text: &str) -> Markup {
+pub(super) fn prose(text: &str) -> Html {
     html! { @for (index, part) in text.split('`').enumerate() { @if index % 2 == 1 { code { (part) } } @else { (part) } } }
 }
 
-pub(super) fn parameters(v: &Visitor, specification: &Value, parameters: &[Value]) -> Markup {
+pub(super) fn parameters(v: &Visitor, specification: &Value, parameters: &[Value]) -> Html {
     html! {
         ul.schema {
             @for parameter in parameters.iter().map(|parameter| resolve(specification, parameter)) {
@@ -37,7 +37,7 @@ pub(super) fn parameters(v: &Visitor, specification: &Value, parameters: &[Value
 }
 
 /// A request body or a response: its fields, beside its example if it has one.
-pub(super) fn body(v: &Visitor, specification: &Value, body: &Value) -> Markup {
+pub(super) fn body(v: &Visitor, specification: &Value, body: &Value) -> Html {
     html! {
         @for (media_type, content) in members(&body["content"]) {
             p.muted { code { (media_type) } }
@@ -51,7 +51,7 @@ pub(super) fn body(v: &Visitor, specification: &Value, body: &Value) -> Markup {
     }
 }
 
-pub(super) fn fields(v: &Visitor, specification: &Value, schema: &Value, depth: usize) -> Markup {
+pub(super) fn fields(v: &Visitor, specification: &Value, schema: &Value, depth: usize) -> Html {
     html! {
         @if members(&schema["properties"]).next().is_some() {
             ul.schema {
@@ -69,7 +69,7 @@ fn field(
     (name, property): (&str, &Value),
     is_required: bool,
     depth: usize,
-) -> Markup {
+) -> Html {
     let schema = resolve(specification, property);
     let (inner, brackets) = match schema["type"] == "array" {
         true => (resolve(specification, &schema["items"]), "[]"),
@@ -96,7 +96,7 @@ fn field(
     }
 }
 
-fn heading(v: &Visitor, name: &str, kind: &str, is_required: bool) -> Markup {
+fn heading(v: &Visitor, name: &str, kind: &str, is_required: bool) -> Html {
     html! {
         p {
             code { strong { (name) } } " " span.muted { (kind) }
@@ -105,7 +105,7 @@ fn heading(v: &Visitor, name: &str, kind: &str, is_required: bool) -> Markup {
     }
 }
 
-fn allowed_values(v: &Visitor, schema: &Value) -> Markup {
+fn allowed_values(v: &Visitor, schema: &Value) -> Html {
     let values: Vec<&str> = schema.list("enum").iter().filter_map(Value::as_str).collect();
     html! { @if !values.is_empty() { p.muted { (t!(v, "reference-one-of")) " " code { (values.join(", ")) } } } }
 }

@@ -10,7 +10,7 @@ use api_types::reports::{ACCOUNT_TYPES, ChartAccount, ChartOfAccounts};
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use maud::{Markup, html};
+use maud::{Html, html};
 use report_tables::files;
 use table_export::{Format, TableWriter};
 
@@ -104,7 +104,7 @@ async fn replace(v: &Visitor, form: &Params, chart: &ChartOfAccounts) -> PageRes
     }
 }
 
-async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let chart: ChartOfAccounts = v.get_as(API).await?;
     let title = t!(v, "financial-chart");
     let label = |key: &str| t!(v, &format!("financial-{key}"));

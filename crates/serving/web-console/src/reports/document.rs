@@ -8,7 +8,7 @@ use crate::visitor::Visitor;
 use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use report_tables::{Row, RowKind};
 use table_export::{Cell, Format, TableWriter};
 
@@ -54,7 +54,7 @@ pub(super) fn attachment(name: &str, format: Format, body: Body) -> Response {
 }
 
 /// The card in which the visitor chooses a CSV file to preview.
-pub(super) fn upload_card(v: &Visitor, action: &str, hint: String, download: Markup) -> Markup {
+pub(super) fn upload_card(v: &Visitor, action: &str, hint: String, download: Html) -> Html {
     let fields = html! {
         (ui::Field::new("file", t!(v, "files-file"), "").kind("file").hint(hint).required())
         (crate::multipart::encoding_field(v))
@@ -78,7 +78,7 @@ pub(super) fn printable(v: &Visitor, title: &str, rows: &[Row]) -> PageResult {
 }
 
 /// The notes, and a table for each header. `link` gives the target of a row's first cell.
-pub(super) fn tables(v: &Visitor, rows: &[Row], link: impl Fn(RowKind) -> Option<String>) -> Markup {
+pub(super) fn tables(v: &Visitor, rows: &[Row], link: impl Fn(RowKind) -> Option<String>) -> Html {
     let (notes, rows) = rows.split_at(rows.iter().take_while(|row| row.kind == RowKind::Note).count());
     let groups = rows.chunk_by(|_, next| next.kind != RowKind::Header);
     html! {
@@ -87,7 +87,7 @@ pub(super) fn tables(v: &Visitor, rows: &[Row], link: impl Fn(RowKind) -> Option
     }
 }
 
-fn table(v: &Visitor, header: &Row, rows: &[Row], link: &impl Fn(RowKind) -> Option<String>) -> Markup {
+fn table(v: &Visitor, header: &Row, rows: &[Row], link: &impl Fn(RowKind) -> Option<String>) -> Html {
     let is_numeric = |column: usize| {
         rows.iter()
             .any(|row| matches!(row.cells.get(column), Some(Cell::Number(_))))
@@ -107,7 +107,7 @@ fn table(v: &Visitor, header: &Row, rows: &[Row], link: &impl Fn(RowKind) -> Opt
     ui::table(header.cells[0].as_str(), head, body)
 }
 
-fn cell(v: &Visitor, cell: &Cell, link: Option<String>) -> Markup {
+fn cell(v: &Visitor, cell: &Cell, link: Option<String>) -> Html {
     match (cell, link) {
         (Cell::Number(number), _) => {
             let scale = number.split_once('.').map_or(0, |(_, fraction)| fraction.len());

@@ -12,7 +12,7 @@ use api_types::journal_files::{EntryStatus, JournalFile};
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use report_tables::{RowKind, files};
 use table_export::Format;
 
@@ -36,10 +36,10 @@ pub(super) async fn sample(v: Visitor) -> Response {
     document::attachment("journal", Format::Csv, text.into())
 }
 
-fn page(v: &Visitor, outcome: Markup) -> Response {
+fn page(v: &Visitor, outcome: Html) -> Response {
     let sample = html! { a.button href=(SAMPLE_PATH) { (t!(v, "files-sample")) } };
     let content = html! {
-        @if outcome.0.is_empty() { p.actions { a.button.primary href=(FORM_PATH) { (t!(v, "financial-journal-entry")) } } }
+        @if ui::is_empty(&outcome) { p.actions { a.button.primary href=(FORM_PATH) { (t!(v, "financial-journal-entry")) } } }
         (outcome)
         @if v.can("previewJournalFile") { (document::upload_card(v, PATH, t!(v, "journal-file-hint"), sample)) }
     };
@@ -66,7 +66,7 @@ pub(super) async fn upload(v: Visitor, request: Request) -> PageResult {
     }
 }
 
-fn outcome(v: &Visitor, form: &Upload, file: &JournalFile) -> Markup {
+fn outcome(v: &Visitor, form: &Upload, file: &JournalFile) -> Html {
     let link = |row: RowKind| match row {
         RowKind::Transaction(id) => Some(format!("/console/transactions/{id}")),
         _ => None,

@@ -19,7 +19,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use maud::{Markup, html};
+use maud::{Html, html};
 use report_tables::{Layout, Row, RowKind};
 use std::io;
 use table_export::{Format, TableWriter};
@@ -132,7 +132,7 @@ pub(crate) async fn card(
     ledger: u32,
     from: u64,
     cutoff: u64,
-) -> Result<Markup, Problem> {
+) -> Result<Html, Problem> {
     let mut params = Params::default();
     params.set("ledger", ledger.to_string());
     params.set("from", from.to_string());
@@ -250,7 +250,7 @@ async fn show(v: Visitor, mut params: Params) -> PageResult {
     Ok(v.page(&heading, content))
 }
 
-fn filters(v: &Visitor, kind: ReportKind, params: &Params, ledgers: &[Ledger]) -> Markup {
+fn filters(v: &Visitor, kind: ReportKind, params: &Params, ledgers: &[Ledger]) -> Html {
     let field = |name: &str, label: String| Field::new(name, label, params.get(name));
     let all = kind
         .is_statement()

@@ -6,7 +6,7 @@ use crate::ui::{self, Field};
 use crate::visitor::Visitor;
 use api_types::reports::{AccountingSettings, ExchangeRate, ExchangeRates};
 use axum::response::IntoResponse;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) const PATH: &str = "/console/reports/settings";
 const SETTINGS_API: &str = "/v1/accounting-settings";
@@ -51,7 +51,7 @@ pub(super) async fn save(v: Visitor, form: Params) -> PageResult {
     }
 }
 
-async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let settings: AccountingSettings = v.get_as(SETTINGS_API).await?;
     let ExchangeRates { rates } = v.get_as(RATES_API).await?;
     let label = |key: &str| t!(v, &format!("financial-{key}"));

@@ -10,7 +10,7 @@ use crate::ui::{self, Field};
 use crate::visitor::Visitor;
 use axum::http::StatusCode;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 
@@ -41,7 +41,7 @@ pub(super) async fn list(v: Visitor, query: Params) -> PageResult {
     Ok(super::page(&v, &t!(v, "security-keys-and-sessions"), &content))
 }
 
-pub(super) fn table(v: &Visitor, label: &str, keys: &[&Value]) -> Markup {
+pub(super) fn table(v: &Visitor, label: &str, keys: &[&Value]) -> Html {
     if keys.is_empty() {
         return ui::empty(&t!(v, "security-no-keys"), html! {});
     }
@@ -81,7 +81,7 @@ pub(super) fn table(v: &Visitor, label: &str, keys: &[&Value]) -> Markup {
     ui::table(label, head, rows)
 }
 
-fn new_key_form(v: &Visitor, user_list: &Value, query: &Params) -> Markup {
+fn new_key_form(v: &Visitor, user_list: &Value, query: &Params) -> Html {
     let owners = user_list
         .list("actors")
         .iter()

@@ -14,7 +14,7 @@ use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use axum::Router;
 use axum::response::Response;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use serde_json::Value;
 
 const ROWS_PER_PAGE: usize = 100;
@@ -61,7 +61,7 @@ fn may_change(v: &Visitor, operation: &str) -> bool {
     v.me["closed"] == true && v.can(operation)
 }
 
-pub(crate) fn how_to_enable(v: &Visitor) -> Markup {
+pub(crate) fn how_to_enable(v: &Visitor) -> Html {
     html! {
         p { (t!(v, "security-how-to-enable")) }
         pre { "shanraq access init --key-file shanraq-data/keys\nshanraq access user invite admin" }
@@ -69,12 +69,12 @@ pub(crate) fn how_to_enable(v: &Visitor) -> Markup {
 }
 
 /// The link that accepts an invitation. The secret is in the fragment, which browsers do not send.
-pub(crate) fn invitation_link(issued: &Value) -> Markup {
+pub(crate) fn invitation_link(issued: &Value) -> Html {
     html! { pre.secret data-prepend-origin { "/login#invitation=" (issued.text("key")) } }
 }
 
 /// A page that begins with how to enable authentication, while it is disabled.
-fn page(v: &Visitor, title: &str, content: &Markup) -> Response {
+fn page(v: &Visitor, title: &str, content: &Html) -> Response {
     let instructions = html! {
         p { strong { (t!(v, "security-disabled")) } }
         (how_to_enable(v))
@@ -86,7 +86,7 @@ fn page(v: &Visitor, title: &str, content: &Markup) -> Response {
 }
 
 /// The only page that ever shows a new key or invitation.
-fn secret_page(v: &Visitor, title: &str, usage: impl Render, issued: &Value, back: &str) -> Response {
+fn secret_page(v: &Visitor, title: &str, usage: impl ToHtml, issued: &Value, back: &str) -> Response {
     let content = html! {
         section.card.narrow {
             (ui::notice(Tone::Warn, t!(v, "security-shown-once")))
@@ -113,7 +113,7 @@ pub(crate) fn paginate<'a, T>(
     parameter: &str,
     query: &Params,
     all: &'a [T],
-) -> (&'a [T], Markup) {
+) -> (&'a [T], Html) {
     let start = query.get(parameter).parse().unwrap_or(0_usize).min(all.len());
     let end = all.len().min(start + ROWS_PER_PAGE);
     let next = (end < all.len()).then(|| url(path, &[(parameter, &end.to_string())]));
@@ -129,7 +129,7 @@ pub(crate) fn strings<'a>(object: &'a Value, field: &str) -> Vec<&'a str> {
 }
 
 /// The warnings of a response, which the API words in English.
-pub(crate) fn warnings(response: &Value) -> Markup {
+pub(crate) fn warnings(response: &Value) -> Html {
     html! {
         @for warning in strings(response, "warnings") { (ui::notice(Tone::Warn, html! { span lang="en" { (warning) } })) }
     }

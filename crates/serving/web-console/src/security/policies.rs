@@ -11,7 +11,7 @@ use crate::reference;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
 use axum::response::IntoResponse as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 pub(super) const PATH: &str = "/console/policies";
@@ -38,7 +38,7 @@ pub(super) async fn show(v: Visitor) -> PageResult {
 }
 
 /// Shows the form. An empty one starts from the active policies.
-async fn editor(v: &Visitor, mut form: Params, result: Markup) -> PageResult {
+async fn editor(v: &Visitor, mut form: Params, result: Html) -> PageResult {
     let (active, user_list, specification) =
         tokio::join!(v.get(API), v.get(users::API), v.get("/openapi.json"));
     let active = active?;
@@ -70,7 +70,7 @@ async fn editor(v: &Visitor, mut form: Params, result: Markup) -> PageResult {
     Ok(super::page(v, &t!(v, "security-policies"), &content))
 }
 
-fn try_out_fields(v: &Visitor, form: &Params, user_list: &Value, specification: &Value) -> Markup {
+fn try_out_fields(v: &Visitor, form: &Params, user_list: &Value, specification: &Value) -> Html {
     let option = |name: &str| (name.to_owned(), name.to_owned());
     let enabled = user_list
         .list("actors")
@@ -176,7 +176,7 @@ async fn apply(v: &Visitor, form: &Params) -> PageResult {
 }
 
 /// Lists each error with the line that it refers to. The API joins them as `line 1: …; line 4: …`.
-fn errors_by_line(v: &Visitor, draft: &str, problem: &Problem) -> Markup {
+fn errors_by_line(v: &Visitor, draft: &str, problem: &Problem) -> Html {
     let detail = problem.document.text("detail");
     let errors = detail
         .trim_start_matches("/policies: ")

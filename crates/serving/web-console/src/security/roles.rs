@@ -6,7 +6,7 @@ use crate::layout::PageResult;
 use crate::params::Params;
 use crate::ui::{self, Field};
 use crate::visitor::Visitor;
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeSet;
 
 pub(super) const PATH: &str = "/console/roles";
@@ -63,7 +63,7 @@ pub(super) async fn list(v: Visitor) -> PageResult {
 }
 
 /// A checkbox for each built-in role, and a text field for the others.
-pub(super) fn fields(v: &Visitor, held: &[&str]) -> Markup {
+pub(super) fn fields(v: &Visitor, held: &[&str]) -> Html {
     let custom: Vec<&str> = held
         .iter()
         .copied()

@@ -11,7 +11,7 @@ use crate::visitor::Visitor;
 use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 pub(super) const PATH: &str = "/console/users";
@@ -21,7 +21,7 @@ fn path_of(name: &str) -> String {
     format!("{PATH}/{}", encode(name))
 }
 
-pub(super) fn link(name: &str) -> Markup {
+pub(super) fn link(name: &str) -> Html {
     html! { a href=(path_of(name)) { bdi { (name) } } }
 }
 
@@ -29,7 +29,7 @@ fn kind(v: &Visitor, user: &Value) -> String {
     t!(v, &format!("security-kind-{}", user.text("kind")))
 }
 
-fn state(v: &Visitor, user: &Value) -> Markup {
+fn state(v: &Visitor, user: &Value) -> Html {
     match user["disabled"] == true {
         true => ui::badge(Tone::Warn, &t!(v, "security-state-disabled")),
         false => ui::badge(Tone::Good, &t!(v, "security-state-enabled")),
@@ -40,7 +40,7 @@ pub(super) async fn list(v: Visitor, query: Params) -> PageResult {
     list_page(&v, &query, html! {}).await
 }
 
-async fn list_page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn list_page(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let list = v.get(API).await?;
     let (users, pagination) = paginate(v, PATH, "from", form, list.list("actors"));
     let title = t!(v, "security-users");
@@ -124,7 +124,7 @@ pub(super) async fn show(v: Visitor, Path(name): Path<String>) -> PageResult {
     user_page(&v, &name, html! {}).await
 }
 
-async fn user_page(v: &Visitor, name: &str, notice: Markup) -> PageResult {
+async fn user_page(v: &Visitor, name: &str, notice: Html) -> PageResult {
     let (list, key_list) = tokio::join!(v.get(API), v.get(keys::API));
     let list = list?;
     let user = list.list("actors").iter().find(|user| user["name"] == name);
@@ -174,7 +174,7 @@ async fn user_page(v: &Visitor, name: &str, notice: Markup) -> PageResult {
     Ok(super::page(v, name, &content))
 }
 
-fn actions(v: &Visitor, user: &Value) -> Markup {
+fn actions(v: &Visitor, user: &Value) -> Html {
     let (name, is_enabled) = (user.text("name"), user["disabled"] == false);
     let button = |action: &str, class: &str| {
         let label = t!(v, &format!("security-{action}"));

@@ -23,7 +23,7 @@ use axum::Router;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 pub(crate) const PATH: &str = "/console/setup";
@@ -71,14 +71,14 @@ struct Step {
     /// The id of its card. Its messages are `setup-NAME` and `setup-NAME-hint`.
     name: &'static str,
     is_done: bool,
-    body: Markup,
+    body: Html,
 }
 
 async fn show(v: Visitor) -> PageResult {
     page(&v, &Params::default(), html! {}).await
 }
 
-async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     require_permission(v)?;
     let users = v.get(staff::API).await?;
     let audit = v.get("/v1/audit").await?;
@@ -114,7 +114,7 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     Ok(v.page(&t!(v, "setup"), content))
 }
 
-fn card(v: &Visitor, number: usize, step: &Step, is_unlocked: bool) -> Markup {
+fn card(v: &Visitor, number: usize, step: &Step, is_unlocked: bool) -> Html {
     let title = t!(v, &format!("setup-{}", step.name));
     let badge = match step.is_done {
         true => ui::badge(Tone::Good, &t!(v, "setup-done")),
@@ -127,7 +127,7 @@ fn card(v: &Visitor, number: usize, step: &Step, is_unlocked: bool) -> Markup {
     ui::card_with(&format!("{number}. {title}"), badge, body)
 }
 
-fn submit_button(label: &str) -> Markup {
+fn submit_button(label: &str) -> Html {
     html! { p.actions { button.primary { (label) } } }
 }
 
@@ -158,7 +158,7 @@ fn is_tested(backups: &Value) -> bool {
 }
 
 /// What keeps one shard's backup from passing. It is empty if nothing does.
-fn backup_obstacle(v: &Visitor, reading: &Result<Value, Problem>) -> Markup {
+fn backup_obstacle(v: &Visitor, reading: &Result<Value, Problem>) -> Html {
     match reading {
         Err(problem) => ui::problem_notice(v, problem),
         Ok(it) if it["archive"].is_null() => html! { p { (t!(v, "ops-no-archive-hint")) } },
@@ -184,7 +184,7 @@ fn backup_step(v: &Visitor, readings: &[Result<Value, Problem>], is_drilling: bo
     let body = html! {
         @for (shard, reading) in readings.iter().enumerate() {
             @let obstacle = backup_obstacle(v, reading);
-            @if readings.len() > 1 && !obstacle.0.is_empty() { strong { (shards::name(v, shard)) } }
+            @if readings.len() > 1 && !ui::is_empty(&obstacle) { strong { (shards::name(v, shard)) } }
             (obstacle)
         }
         @if is_drilling {

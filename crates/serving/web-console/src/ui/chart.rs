@@ -1,6 +1,6 @@
 //! Line charts as SVG. The drawing stretches to its container, and the labels are HTML so that they do not.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 const WIDTH: f64 = 600.0;
 const HEIGHT: f64 = 100.0;
@@ -38,8 +38,14 @@ fn points(values: &[f64]) -> String {
         .collect()
 }
 
-impl Render for Chart<'_> {
-    fn render(&self) -> Markup {
+impl ToHtml for Chart<'_> {
+    fn append_html_to(&self, output: &mut maud::Output) {
+        output.push(self.render());
+    }
+}
+
+impl Chart<'_> {
+    fn render(&self) -> Html {
         let points = points(self.values);
         html! {
             div.chart {
@@ -56,7 +62,7 @@ impl Render for Chart<'_> {
 }
 
 /// A small line without labels. It is decorative, so state the figure beside it.
-pub(crate) fn sparkline(values: &[f64]) -> Markup {
+pub(crate) fn sparkline(values: &[f64]) -> Html {
     html! {
         svg.sparkline aria-hidden="true" viewBox="0 0 600 100" preserveAspectRatio="none" {
             polyline points=(points(values)) {}
@@ -82,8 +88,14 @@ pub(crate) struct TimeChart<'a> {
     pub(crate) format: &'a dyn Fn(f64) -> String,
 }
 
-impl Render for TimeChart<'_> {
-    fn render(&self) -> Markup {
+impl ToHtml for TimeChart<'_> {
+    fn append_html_to(&self, output: &mut maud::Output) {
+        output.push(self.render());
+    }
+}
+
+impl TimeChart<'_> {
+    fn render(&self) -> Html {
         let values = self.lines.iter().flat_map(|line| &line.points);
         let high = values.map(|(_, value)| *value).fold(1.0, f64::max);
         let point = |(x, value): &(f64, f64)| {

@@ -1,14 +1,14 @@
 //! Forms and their fields. They work without a script.
 
 use crate::visitor::Visitor;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 /// A form that changes something. It is disabled while there is no writer, so render it after the page's reads.
-pub(crate) fn form(v: &Visitor, action: &str, fields: Markup) -> Markup {
+pub(crate) fn form(v: &Visitor, action: &str, fields: Html) -> Html {
     html! { form method="post" action=(action) { fieldset.fields disabled[v.is_stale()] { (fields) } } }
 }
 
-pub(crate) fn hidden(name: &str, value: &str) -> Markup {
+pub(crate) fn hidden(name: &str, value: &str) -> Html {
     html! { input type="hidden" name=(name) value=(value); }
 }
 
@@ -96,8 +96,14 @@ impl Field {
     }
 }
 
-impl Render for Field {
-    fn render(&self) -> Markup {
+impl ToHtml for Field {
+    fn append_html_to(&self, output: &mut maud::Output) {
+        output.push(self.render());
+    }
+}
+
+impl Field {
+    fn render(&self) -> Html {
         let Self {
             name,
             value,

@@ -17,7 +17,7 @@ use crate::controls;
 use crate::json::Json as _;
 use crate::problem::Problem;
 use crate::visitor::Visitor;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tone {
@@ -38,36 +38,40 @@ impl Tone {
     }
 }
 
-pub(crate) fn card(title: &str, body: Markup) -> Markup {
+pub(crate) fn card(title: &str, body: Html) -> Html {
     card_with(title, html! {}, body)
 }
 
 /// A card with links or badges beside its title.
-pub(crate) fn card_with(title: &str, aside: Markup, body: Markup) -> Markup {
+pub(crate) fn card_with(title: &str, aside: Html, body: Html) -> Html {
     html! { section.card { div.card-head { h2 { (title) } (aside) } (body) } }
 }
 
 /// A card with one large figure. Put several in a `grid`.
-pub(crate) fn stat(title: &str, value: &str, unit: &str, below: Markup) -> Markup {
+pub(crate) fn stat(title: &str, value: &str, unit: &str, below: Html) -> Html {
     card(
         title,
         html! { p.figure { strong { (value) } " " span.muted { (unit) } } (below) },
     )
 }
 
-pub(crate) fn badge(tone: Tone, text: &str) -> Markup {
+pub(crate) fn badge(tone: Tone, text: &str) -> Html {
     html! { span class={ "badge " (tone.class()) } { (text) } }
 }
 
+pub(crate) fn is_empty(content: &Html) -> bool {
+    content.clone().into_string().is_empty()
+}
+
 /// A banner. Screen readers announce a bad one at once.
-pub(crate) fn notice(tone: Tone, content: impl Render) -> Markup {
+pub(crate) fn notice(tone: Tone, content: impl ToHtml) -> Html {
     let role = if tone == Tone::Bad { "alert" } else { "status" };
     html! { div class={ "notice " (tone.class()) } role=(role) { (content) } }
 }
 
 /// A table that scrolls sideways within its card if it must. `head` holds `th` elements and `rows` holds `tr`
 /// elements. `label` must be unique on the page.
-pub(crate) fn table(label: &str, head: Markup, rows: Markup) -> Markup {
+pub(crate) fn table(label: &str, head: Html, rows: Html) -> Html {
     html! {
         div.table role="group" aria-label=(label) tabindex="0" {
             table { thead { tr { (head) } } tbody { (rows) } }
@@ -76,15 +80,15 @@ pub(crate) fn table(label: &str, head: Markup, rows: Markup) -> Markup {
 }
 
 /// Text that a person wrote, isolated from the direction of its surroundings. Empty if there is none.
-pub(crate) fn user_text(text: Option<&str>) -> Markup {
+pub(crate) fn user_text(text: Option<&str>) -> Html {
     html! { @if let Some(text) = text.filter(|text| !text.is_empty()) { bdi { (text) } } }
 }
 
 /// Names and values. Rows with an empty value are left out.
-pub(crate) fn facts(rows: &[(String, Markup)]) -> Markup {
+pub(crate) fn facts(rows: &[(String, Html)]) -> Html {
     html! {
         dl.facts {
-            @for (name, value) in rows.iter().filter(|(_, value)| !value.0.is_empty()) {
+            @for (name, value) in rows.iter().filter(|(_, value)| !is_empty(value)) {
                 div { dt { (name) } dd { (value) } }
             }
         }
@@ -92,7 +96,7 @@ pub(crate) fn facts(rows: &[(String, Markup)]) -> Markup {
 }
 
 /// Links to the first page, if this is not it, and to the next page, if there is one.
-pub(crate) fn pagination(v: &Visitor, first: Option<&str>, next: Option<&str>) -> Markup {
+pub(crate) fn pagination(v: &Visitor, first: Option<&str>, next: Option<&str>) -> Html {
     html! {
         @if first.is_some() || next.is_some() {
             p.actions.pagination {
@@ -104,17 +108,17 @@ pub(crate) fn pagination(v: &Visitor, first: Option<&str>, next: Option<&str>) -
 }
 
 /// The state of a list without items. `next_step` may hold a hint or a button.
-pub(crate) fn empty(message: &str, next_step: Markup) -> Markup {
+pub(crate) fn empty(message: &str, next_step: Html) -> Html {
     html! { div.state { p { strong { (message) } } (next_step) } }
 }
 
 /// The state of a panel whose data is forbidden or could not be read.
-pub(crate) fn failed(v: &Visitor, problem: &Problem) -> Markup {
+pub(crate) fn failed(v: &Visitor, problem: &Problem) -> Html {
     html! { div.state { (explanation(v, problem)) } }
 }
 
 /// A banner for a form whose request failed, or waits for approval.
-pub(crate) fn problem_notice(v: &Visitor, problem: &Problem) -> Markup {
+pub(crate) fn problem_notice(v: &Visitor, problem: &Problem) -> Html {
     let tone = if problem.proposal().is_some() {
         Tone::Neutral
     } else {
@@ -123,7 +127,7 @@ pub(crate) fn problem_notice(v: &Visitor, problem: &Problem) -> Markup {
     notice(tone, explanation(v, problem))
 }
 
-fn explanation(v: &Visitor, problem: &Problem) -> Markup {
+fn explanation(v: &Visitor, problem: &Problem) -> Html {
     if let Some(proposal) = problem.proposal() {
         return controls::waiting(v, proposal);
     }

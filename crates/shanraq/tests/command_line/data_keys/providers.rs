@@ -30,7 +30,10 @@ fn serve_with_token(fixture: &ArchiveFixture, hsm: &SoftHsm) -> Node {
 
 fn keys_with_token(fixture: &ArchiveFixture, node: &Node, hsm: &SoftHsm, line: &str) -> CommandOutput {
     let (data, address) = (fixture.path("data"), &node.address);
-    let line = format!("node keys {line} --json --dir {} --address {address}", data.display());
+    let line = format!(
+        "node keys {line} --json --dir {} --address {address}",
+        data.display()
+    );
     CommandOutput::capture(&mut with_token(hsm, &line))
 }
 

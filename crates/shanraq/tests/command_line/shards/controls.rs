@@ -27,7 +27,8 @@ fn freezes_limits_screening_monitoring_and_periods_hold_on_every_shard() {
         write("rules.toml", "[fan_out]\nmin_counterparties = 2\n")
     ));
     node.run_ok("compliance limit set --ledger 1 --every-user --daily-count 5");
-    node.run("cluster shard add 1").assert_fails(1, &["a limit per user"]);
+    node.run("cluster shard add 1")
+        .assert_fails(1, &["a limit per user"]);
     node.run_ok("compliance limit remove --ledger 1 --every-user");
     let ids = Ids::grow(&node);
     node.run("compliance limit set --ledger 1 --every-user --daily-count 5")
@@ -42,7 +43,10 @@ fn freezes_limits_screening_monitoring_and_periods_hold_on_every_shard() {
     node.run_ok(&format!("account unfreeze {} --reason lifted", ids.on(2, 1)));
 
     // The account's owner counts its payments, wherever their home is.
-    node.run_ok(&format!("compliance limit set --account {} --daily-count 2", ids.on(1, 1)));
+    node.run_ok(&format!(
+        "compliance limit set --account {} --daily-count 2",
+        ids.on(1, 1)
+    ));
     let via = |home, credit| {
         with(
             ids.transfer(12, [1, credit], 5),
@@ -168,7 +172,11 @@ fn erasure_and_proofs_cover_every_shard() {
         .map(|path| node.get_text(&path).contains("Solvang"))
     };
     assert_eq!(texts(), [true; 2]);
-    assert!(node.run_ok("privacy person export --owner 77").stdout.contains("Solvang"));
+    assert!(
+        node.run_ok("privacy person export --owner 77")
+            .stdout
+            .contains("Solvang")
+    );
     let erased = node.run_ok("privacy person erase --owner 77 --reference R-1 --now --yes --json");
     assert_eq!(
         (erased.json()["status"].as_str(), texts()),

@@ -45,7 +45,11 @@ fn every_copy_has_all_shards_and_a_missing_shard_is_named() {
     earlier.run_ok(&format!("transfer replay {}", file("discarded")));
     assert_eq!(moved(&earlier), "111");
 
-    let copied = run(&format!("node migrate --from {} --to {}", file("data"), file("copy")));
+    let copied = run(&format!(
+        "node migrate --from {} --to {}",
+        file("data"),
+        file("copy")
+    ));
     assert_eq!(copied.code, 0, "{copied:?}");
     assert_eq!(moved(&Node::start_in(&fixture.path("copy"))), "111");
     let verify = |directory| run(&format!("node verify --dir {}", file(directory)));

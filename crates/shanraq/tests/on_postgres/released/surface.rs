@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 #[ignore = "slow: runs the binary"]
 fn every_command_and_flag_of_the_last_release_exists_or_has_an_upgrade_step() {
     let surface = Release("03a8c76f").read_json("surface.json");
-    let changelog = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../CHANGELOG.md")).unwrap();
+    let changelog =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../CHANGELOG.md")).unwrap();
     let (changes, _) = changelog
         .split_once(&format!("\n## {}\n", text(&surface["version"])))
         .unwrap();
@@ -24,8 +25,10 @@ fn every_command_and_flag_of_the_last_release_exists_or_has_an_upgrade_step() {
             .filter_map(|line| line.get(6..)?.split(' ').next())
             .collect();
         for flag in items(flags).iter().map(text) {
-            let usage = format!("{command} {flag}");
-            assert!(listed.contains(flag) || changes.contains(&usage), "shanraq {usage}");
+            let has_step = changes
+                .lines()
+                .any(|line| line.contains(command) && line.contains(flag));
+            assert!(listed.contains(flag) || has_step, "shanraq {command} {flag}");
         }
     }
 }

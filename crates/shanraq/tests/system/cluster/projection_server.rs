@@ -210,7 +210,10 @@ impl Bank {
     }
 
     fn wait_for_regions(&self, state: &str) {
-        let line = format!("cluster region status --json --dir {}", self.cluster.path().display());
+        let line = format!(
+            "cluster region status --json --dir {}",
+            self.cluster.path().display()
+        );
         wait_with_backoff(state, || {
             run(&line).stdout.contains(&format!("\"{state}\"")).then_some(())
         });

@@ -24,9 +24,10 @@
 
     - name: Wait for the services of a new cluster
       ansible.builtin.command:
-        argv: "{{ shanraq_cluster + ['status'] + shanraq_selection }}"
+        argv: "{{ shanraq_cluster + ['status', '--json'] + shanraq_selection }}"
       register: shanraq_status
-      until: shanraq_status.rc == 0
+      until: shanraq_is_serving | bool
+      failed_when: not shanraq_is_serving | bool
       retries: "{{ shanraq_health_seconds | int // 3 }}"
       delay: 3
       changed_when: false
@@ -57,9 +58,15 @@
 
     - name: Wait until the cluster is healthy
       ansible.builtin.command:
-        argv: "{{ shanraq_cluster + ['status'] + shanraq_selection }}"
+        argv: "{{ shanraq_cluster + ['status', '--json'] + shanraq_selection }}"
       register: shanraq_status
-      until: shanraq_status.rc == 0
+      until: shanraq_is_serving | bool
+      failed_when: not shanraq_is_serving | bool
       retries: "{{ shanraq_health_seconds | int // 3 }}"
       delay: 3
       changed_when: false
+
+    - name: Show the steps that remain
+      ansible.builtin.debug:
+        msg: "{{ (shanraq_status.stdout | from_json).problems }}"
+      when: shanraq_status.rc | default(0) != 0

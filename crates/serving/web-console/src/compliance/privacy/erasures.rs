@@ -8,7 +8,7 @@ use crate::problem::Problem;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use api_types::privacy::{ErasureList, StoredErasure};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(in crate::compliance) const PATH: &str = "/console/data-requests";
 
@@ -16,7 +16,7 @@ pub(in crate::compliance) async fn list(v: Visitor, query: Params) -> PageResult
     page(&v, &query, html! {}).await
 }
 
-pub(super) async fn page(v: &Visitor, query: &Params, notice: Markup) -> PageResult {
+pub(super) async fn page(v: &Visitor, query: &Params, notice: Html) -> PageResult {
     if !v.can("listErasures") {
         v.require("getPerson")?;
     }
@@ -36,7 +36,7 @@ pub(super) async fn page(v: &Visitor, query: &Params, notice: Markup) -> PageRes
     Ok(v.page(&t!(v, "data-requests"), content))
 }
 
-async fn erasures_card(v: &Visitor, query: &Params) -> Result<Markup, Problem> {
+async fn erasures_card(v: &Visitor, query: &Params) -> Result<Html, Problem> {
     let (open, offset) = (query.get("open"), query.get("offset"));
     let list: ErasureList = v
         .get_as(&url("/v1/erasures", &[("open", open), ("offset", offset)]))
@@ -78,12 +78,12 @@ async fn erasures_card(v: &Visitor, query: &Params) -> Result<Markup, Problem> {
 }
 
 /// When an erasure was ordered, and by whom.
-pub(super) fn ordered(v: &Visitor, erasure: &StoredErasure) -> Markup {
+pub(super) fn ordered(v: &Visitor, erasure: &StoredErasure) -> Html {
     html! { (v.time(erasure.ordered)) div.muted { bdi { (erasure.ordered_by.as_deref().unwrap_or_default()) } } }
 }
 
 /// What has become of an erased account's key. This says nothing about text that is older than the key.
-pub(super) fn key_state(v: &Visitor, erasure: &StoredErasure) -> Markup {
+pub(super) fn key_state(v: &Visitor, erasure: &StoredErasure) -> Html {
     html! {
         @if let Some(time) = erasure.key_destroyed {
             (ui::badge(Tone::Neutral, &t!(v, "erasure-key-destroyed"))) div { (v.time(time)) }

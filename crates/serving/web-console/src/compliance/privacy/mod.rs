@@ -13,7 +13,7 @@ use crate::problem::Problem;
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
 use api_types::privacy::PrivacyStatus;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const STATUS_API: &str = "/v1/privacy";
 
@@ -56,7 +56,7 @@ async fn with_named_person(v: &Visitor, form: &Params) -> Result<Params, Problem
     Ok(selection)
 }
 
-fn selection_fields(v: &Visitor, form: &Params) -> Markup {
+fn selection_fields(v: &Visitor, form: &Params) -> Html {
     html! {
         div.columns {
             (Field::new("owner", t!(v, "privacy-owner"), form.get("owner")).hint(t!(v, "privacy-owner-hint")))
@@ -66,7 +66,7 @@ fn selection_fields(v: &Visitor, form: &Params) -> Markup {
 }
 
 /// A banner for each condition that keeps text from being read, or keys from being destroyed.
-fn warnings(v: &Visitor, status: &PrivacyStatus) -> Markup {
+fn warnings(v: &Visitor, status: &PrivacyStatus) -> Html {
     let overdue = status.overdue_erasures;
     html! {
         @if let Some(error) = status.key_store_error.as_deref() {

@@ -17,7 +17,7 @@ use api_types::privacy::{
 };
 use api_types::values::{List, Uint64};
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 pub(in crate::compliance) const PATH: &str = "/console/data-requests/person";
@@ -102,7 +102,7 @@ async fn find(v: &Visitor, form: &Params) -> Result<PersonStatus, Problem> {
     v.get_as(&selection_url(API, form, "")).await
 }
 
-async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let person = match find(v, form).await {
         Ok(person) => person,
         Err(problem) => {
@@ -140,7 +140,7 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     Ok(v.page(&t!(v, "person-title"), content))
 }
 
-fn hidden_fields<'a>(form: &Params, shown: impl IntoIterator<Item = &'a PersonAccountStatus>) -> Markup {
+fn hidden_fields<'a>(form: &Params, shown: impl IntoIterator<Item = &'a PersonAccountStatus>) -> Html {
     let ids: Vec<String> = shown.into_iter().map(|it| it.account_id.to_string()).collect();
     html! {
         @for name in ["owner", "account_ids"] { (ui::hidden(name, form.get(name))) }
@@ -148,7 +148,7 @@ fn hidden_fields<'a>(form: &Params, shown: impl IntoIterator<Item = &'a PersonAc
     }
 }
 
-fn status_badge(v: &Visitor, status: ErasureStatus) -> Markup {
+fn status_badge(v: &Visitor, status: ErasureStatus) -> Html {
     let tone = match status {
         ErasureStatus::Pending | ErasureStatus::Suppressed => Tone::Warn,
         ErasureStatus::Destroyed => Tone::Good,
@@ -158,7 +158,7 @@ fn status_badge(v: &Visitor, status: ErasureStatus) -> Markup {
 }
 
 /// The accounts, and the text that an erasure covers.
-fn summary(v: &Visitor, person: &PersonStatus) -> Markup {
+fn summary(v: &Visitor, person: &PersonStatus) -> Html {
     let head = html! {
         th { (t!(v, "compliance-account")) } th { (t!(v, "compliance-status")) }
         th.secondary { (t!(v, "erasure-ordered")) } th { (t!(v, "erasure-key")) }
@@ -197,7 +197,7 @@ fn summary(v: &Visitor, person: &PersonStatus) -> Markup {
     }
 }
 
-fn ordered_with_reference(v: &Visitor, erasure: &StoredErasure) -> Markup {
+fn ordered_with_reference(v: &Visitor, erasure: &StoredErasure) -> Html {
     html! { (erasures::ordered(v, erasure)) div { bdi { (erasure.reference) } } }
 }
 
@@ -206,7 +206,7 @@ fn erase_form(
     accounts: &[PersonAccountStatus],
     status: Option<&PrivacyStatus>,
     form: &Params,
-) -> Markup {
+) -> Html {
     if status.is_some_and(|it| !it.enabled) {
         return html! { p { (t!(v, "person-privacy-off")) } p { a href=(settings::PATH) { (t!(v, "privacy")) } } };
     }

@@ -15,7 +15,7 @@ use api_types::privacy::{
 };
 use api_types::values::Decimal;
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 pub(in crate::compliance) const PATH: &str = "/console/privacy";
@@ -151,7 +151,7 @@ fn hold_body(form: &Params) -> Result<Value, Problem> {
     Ok(body)
 }
 
-async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
+async fn page(v: &Visitor, form: &Params, notice: Html) -> PageResult {
     let status: PrivacyStatus = v.get_as(STATUS_API).await?;
     let content = html! {
         (notice)
@@ -166,7 +166,7 @@ async fn page(v: &Visitor, form: &Params, notice: Markup) -> PageResult {
     Ok(v.page(&t!(v, "privacy"), content))
 }
 
-fn keys_card(v: &Visitor, status: &PrivacyStatus) -> Markup {
+fn keys_card(v: &Visitor, status: &PrivacyStatus) -> Html {
     let is_on = status.enabled;
     let count = |count: u32| html! { @if is_on { (v.count(count)) } };
     let facts = ui::facts(&[
@@ -204,7 +204,7 @@ fn exempt_fields(form: &Params) -> impl Iterator<Item = &str> {
         .filter(|it| !it.is_empty())
 }
 
-fn card_numbers_card(v: &Visitor, status: &PrivacyStatus) -> Markup {
+fn card_numbers_card(v: &Visitor, status: &PrivacyStatus) -> Html {
     let badge = match status.refuses_card_numbers {
         true => ui::badge(Tone::Good, &t!(v, "card-numbers-refused")),
         false => ui::badge(Tone::Neutral, &t!(v, "card-numbers-counted")),
@@ -228,7 +228,7 @@ fn card_numbers_card(v: &Visitor, status: &PrivacyStatus) -> Markup {
     ui::card_with(&t!(v, "card-numbers"), badge, body)
 }
 
-fn holds(v: &Visitor, holds: &[StoredLegalHold]) -> Markup {
+fn holds(v: &Visitor, holds: &[StoredLegalHold]) -> Html {
     if holds.is_empty() {
         return ui::empty(
             &t!(v, "legal-holds-none"),
@@ -256,7 +256,7 @@ fn holds(v: &Visitor, holds: &[StoredLegalHold]) -> Markup {
     ui::table(&t!(v, "legal-holds"), head, rows)
 }
 
-fn coverage(v: &Visitor, hold: &StoredLegalHold) -> Markup {
+fn coverage(v: &Visitor, hold: &StoredLegalHold) -> Html {
     let links = |ids: &[Decimal]| {
         html! {
             @for id in ids {
@@ -277,7 +277,7 @@ fn coverage(v: &Visitor, hold: &StoredLegalHold) -> Markup {
     }
 }
 
-fn hold_form(v: &Visitor, form: &Params) -> Markup {
+fn hold_form(v: &Visitor, form: &Params) -> Html {
     let fields = html! {
         div.columns {
             (Field::new("name", t!(v, "period-name"), form.get("name")).hint(t!(v, "legal-hold-name-hint")).required())
@@ -294,7 +294,7 @@ fn hold_form(v: &Visitor, form: &Params) -> Markup {
     ui::form(v, PATH, fields)
 }
 
-fn retention(v: &Visitor, status: &PrivacyStatus, form: &Params) -> Markup {
+fn retention(v: &Visitor, status: &PrivacyStatus, form: &Params) -> Html {
     let title = |name: &str| t!(v, &format!("retention-{name}"));
     let periods = &status.retention;
     let stored = [

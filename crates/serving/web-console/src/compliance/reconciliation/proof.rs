@@ -8,9 +8,9 @@ use crate::problem::Problem;
 use crate::ui::{self, Field};
 use crate::visitor::Visitor;
 use api_types::compliance::reconciliation::{ReconciliationBalances, ReconciliationMatches, Summary};
-use maud::{Markup, html};
+use maud::{Html, html};
 
-fn money(v: &Visitor, minor_units: i128, summary: &Summary) -> Markup {
+fn money(v: &Visitor, minor_units: i128, summary: &Summary) -> Html {
     html! { span.money { (v.amount(minor_units, summary.exponent.map_or(0, usize::from))) } }
 }
 
@@ -22,12 +22,12 @@ fn source(id: &str, list: &str, form: &Params) -> String {
     )
 }
 
-fn pagination(v: &Visitor, path: &str, list: &str, form: &Params, next_offset: Option<u32>) -> Markup {
+fn pagination(v: &Visitor, path: &str, list: &str, form: &Params, next_offset: Option<u32>) -> Html {
     let next = next_offset.map(|offset| url(path, &[(list, offset.to_string().as_str())]));
     ui::pagination(v, (!form.get(list).is_empty()).then_some(path), next.as_deref())
 }
 
-pub(super) async fn balances(v: &Visitor, id: &str, form: &Params) -> Result<Markup, Problem> {
+pub(super) async fn balances(v: &Visitor, id: &str, form: &Params) -> Result<Html, Problem> {
     let list: ReconciliationBalances = v.get_as(&source(id, "balances", form)).await?;
     let (summary, opening, path) = (&list.summary, &list.opening, format!("{PATH}/{}", encode(id)));
     let head = html! {
@@ -71,7 +71,7 @@ pub(super) async fn balances(v: &Visitor, id: &str, form: &Params) -> Result<Mar
     Ok(html! { @if !list.balances.is_empty() { (ui::card(&t!(v, "reconciliation-proof"), content)) } })
 }
 
-pub(super) async fn matches(v: &Visitor, id: &str, form: &Params) -> Result<Markup, Problem> {
+pub(super) async fn matches(v: &Visitor, id: &str, form: &Params) -> Result<Html, Problem> {
     let list: ReconciliationMatches = v.get_as(&source(id, "matches", form)).await?;
     let (summary, path) = (&list.summary, format!("{PATH}/{}", encode(id)));
     let head = html! {

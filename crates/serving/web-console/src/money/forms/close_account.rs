@@ -13,7 +13,7 @@ use api_types::accounts::{AccountPage, StoredAccount};
 use api_types::queries::{Order, Query};
 use api_types::transfers::{Booking, NewTransfer};
 use api_types::values::{Decimal, Id};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) struct CloseAccount;
 
@@ -76,7 +76,7 @@ impl MoneyForm for CloseAccount {
         account.has_flag("closed")
     }
 
-    fn fields(draft: &Draft, account: &StoredAccount) -> Markup {
+    fn fields(draft: &Draft, account: &StoredAccount) -> Html {
         let v = &draft.v;
         html! {
             (ui::facts(&[(t!(v, "account"), draft.directory.link_with_number(v, account.id))]))

@@ -12,7 +12,7 @@ use api_types::accounts::{AccountPage, StoredAccount};
 use api_types::queries::Lookup;
 use api_types::values::Id;
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -154,7 +154,7 @@ impl Draft {
     }
 
     /// Makes Back and a reload return to a step that books nothing, with the same id.
-    pub(super) fn resume_at(&self, step: &str) -> Markup {
+    pub(super) fn resume_at(&self, step: &str) -> Html {
         if self.get("step").is_empty() {
             return html! {};
         }
@@ -186,7 +186,7 @@ impl Draft {
         None
     }
 
-    pub(super) fn error_notice(&self) -> Markup {
+    pub(super) fn error_notice(&self) -> Html {
         let message = self.errors.get(WHOLE_FORM).cloned();
         ui::notice(
             Tone::Bad,
@@ -333,7 +333,7 @@ impl Draft {
     }
 
     /// An account field, followed by the candidates if its text is ambiguous.
-    pub(super) fn account_field(&self, name: &str, field: Field) -> Markup {
+    pub(super) fn account_field(&self, name: &str, field: Field) -> Html {
         let (v, id_name) = (&self.v, format!("{name}_id"));
         html! {
             div.field {

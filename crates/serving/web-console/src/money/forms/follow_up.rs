@@ -16,18 +16,18 @@ use api_types::payments::PaymentFacts;
 use api_types::queries::Lookup;
 use api_types::transfers::{CreateRefund, CreateReversal, HoldState, NewTransfer, StoredTransfer};
 use api_types::values::{Decimal, Id, Metadata, MinorUnits};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 /// The transfer that the form acts on, with the amount that is still at stake.
-fn subject_facts(draft: &Draft, subject: &StoredTransfer, label: String, amount: u128) -> Markup {
+fn subject_facts(draft: &Draft, subject: &StoredTransfer, label: String, amount: u128) -> Html {
     let mut facts = party_facts(&draft.v, &draft.directory, &subject.into());
     facts.push((label, draft.directory.money(&draft.v, subject.ledger, amount)));
     ui::facts(&facts)
 }
 
 /// Warns that the form leaves the other legs of the subject's transaction as they are.
-fn one_leg_notice(draft: &Draft, subject: &StoredTransfer) -> Markup {
+fn one_leg_notice(draft: &Draft, subject: &StoredTransfer) -> Html {
     let is_leg =
         !subject.leg_ids.is_empty() || subject.facts.transaction_id.is_some() || subject.has_flag("linked");
     html! { @if is_leg { (ui::notice(Tone::Warn, t!(draft.v, "transaction-one-leg"))) } }
@@ -105,7 +105,7 @@ impl MoneyForm for Capture {
         draft.params.set("amount", held);
     }
 
-    fn fields(draft: &Draft, hold: &StoredTransfer) -> Markup {
+    fn fields(draft: &Draft, hold: &StoredTransfer) -> Html {
         html! {
             (subject_facts(draft, hold, t!(draft.v, "hold-open"), hold.amount.0))
             (amount_field(draft, t!(draft.v, "capture-hint")))
@@ -227,7 +227,7 @@ impl MoneyForm for Refund {
         is_fully_refunded(transfer)
     }
 
-    fn fields(draft: &Draft, original: &StoredTransfer) -> Markup {
+    fn fields(draft: &Draft, original: &StoredTransfer) -> Html {
         html! {
             (one_leg_notice(draft, original))
             (subject_facts(draft, original, t!(draft.v, "refundable"), refundable(original)))
@@ -263,7 +263,7 @@ impl MoneyForm for Reversal {
         draft.params.set("accounting_date", date.unwrap_or_default());
     }
 
-    fn fields(draft: &Draft, subject: &TransferInChain) -> Markup {
+    fn fields(draft: &Draft, subject: &TransferInChain) -> Html {
         let original = &subject.transfer;
         if subject.chain.legs.len() > 1 {
             return reversal_fields(draft, &subject.chain);

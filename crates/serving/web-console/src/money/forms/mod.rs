@@ -31,7 +31,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::MethodRouter;
 use change::Change;
 use draft::Draft;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use subject::Subject;
 
@@ -93,7 +93,7 @@ trait MoneyForm: 'static {
     /// Sets the initial values.
     fn prefill(_: &mut Draft, _: &Self::Subject) {}
 
-    fn fields(_: &Draft, _: &Self::Subject) -> Markup {
+    fn fields(_: &Draft, _: &Self::Subject) -> Html {
         html! {}
     }
 
@@ -103,7 +103,7 @@ trait MoneyForm: 'static {
 
 /// What a confirmation will do.
 struct Plan {
-    summary: Markup,
+    summary: Html,
     check: Check,
     requests: Vec<Change>,
     /// What to show afterwards, as a path below both `/v1/` and `/console/`.
@@ -248,7 +248,7 @@ async fn commit<F: MoneyForm>(draft: &mut Draft, subject: &F::Subject, plan: &Pl
     }
 }
 
-fn summary_page<F: MoneyForm>(draft: &Draft, plan: &Plan, notice: Markup) -> Response {
+fn summary_page<F: MoneyForm>(draft: &Draft, plan: &Plan, notice: Html) -> Response {
     let content = html! {
         div.stack.narrow { (notice) section.card { (plan.summary) } }
         (draft.resume_at("preview"))
@@ -272,7 +272,7 @@ fn refusal_page<F: MoneyForm>(draft: &mut Draft, subject: &F::Subject, problem: 
     (problem.status, edit_page::<F>(draft, subject, notice)).into_response()
 }
 
-fn edit_page<F: MoneyForm>(draft: &Draft, subject: &F::Subject, notice: Markup) -> Response {
+fn edit_page<F: MoneyForm>(draft: &Draft, subject: &F::Subject, notice: Html) -> Response {
     let v = &draft.v;
     let fields = html! {
         (ui::hidden("id", draft.get("id")))
@@ -293,7 +293,7 @@ fn edit_page<F: MoneyForm>(draft: &Draft, subject: &F::Subject, notice: Markup) 
     v.page(&F::title(v), content)
 }
 
-fn confirmation_page<F: MoneyForm>(draft: &Draft, plan: &Plan, outlook: Markup, may_edit: bool) -> Response {
+fn confirmation_page<F: MoneyForm>(draft: &Draft, plan: &Plan, outlook: Html, may_edit: bool) -> Response {
     let v = &draft.v;
     let fields = html! {
         @for (name, value) in draft.params.iter().filter(|(name, _)| *name != "step") { (ui::hidden(name, value)) }
@@ -318,7 +318,7 @@ fn confirmation_page<F: MoneyForm>(draft: &Draft, plan: &Plan, outlook: Markup, 
     v.page(&F::title(v), content)
 }
 
-fn balances_after(draft: &Draft, accounts: &[PreviewedAccount]) -> Markup {
+fn balances_after(draft: &Draft, accounts: &[PreviewedAccount]) -> Html {
     let (v, directory) = (&draft.v, &draft.directory);
     let known = |after: &PreviewedAccount| directory.account(after.account_id);
     let rows = html! {
@@ -340,5 +340,5 @@ fn balances_after(draft: &Draft, accounts: &[PreviewedAccount]) -> Markup {
         th.number { (t!(v, "preview-available")) }
     };
     let title = t!(v, "preview-effect");
-    html! { @if !rows.0.is_empty() { (ui::card(&title, ui::table(&title, head, rows))) } }
+    html! { @if !ui::is_empty(&rows) { (ui::card(&title, ui::table(&title, head, rows))) } }
 }

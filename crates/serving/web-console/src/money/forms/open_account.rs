@@ -15,14 +15,14 @@ use api_types::queries::Query;
 use api_types::reports::{ChartAccount, ChartOfAccounts};
 use api_types::values::{Decimal, Id};
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const NEW_LEDGER: &str = "new";
 const SCALE_MAX: u32 = 18;
 
 pub(super) struct OpenAccount;
 
-fn new_ledger_fields(draft: &Draft) -> Markup {
+fn new_ledger_fields(draft: &Draft) -> Html {
     let v = &draft.v;
     html! {
         fieldset.fields.new-ledger {
@@ -224,7 +224,7 @@ fn chosen_code(draft: &mut Draft, chart: &Chart) -> Option<u16> {
 }
 
 /// The code with its name in the chart of accounts. A code is permanent, so one that the chart lacks gets a warning.
-fn describe_code(v: &Visitor, chart: &Chart, code: u16) -> Markup {
+fn describe_code(v: &Visitor, chart: &Chart, code: u16) -> Html {
     let known = chart.0.as_deref().unwrap_or_default();
     html! {
         (code)
@@ -254,7 +254,7 @@ impl MoneyForm for OpenAccount {
         }
     }
 
-    fn fields(draft: &Draft, chart: &Chart) -> Markup {
+    fn fields(draft: &Draft, chart: &Chart) -> Html {
         let v = &draft.v;
         let known = draft
             .directory

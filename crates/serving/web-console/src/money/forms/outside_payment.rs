@@ -13,7 +13,7 @@ use api_types::accounts::StoredAccount;
 use api_types::payments::Party;
 use api_types::transfers::NewTransfer;
 use axum::http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use payments::{AccountRef, parse_bic};
 use serde_json::json;
 
@@ -112,7 +112,7 @@ impl MoneyForm for OutsidePayment {
         t!(v, "pay-outside")
     }
 
-    fn fields(draft: &Draft, _: &()) -> Markup {
+    fn fields(draft: &Draft, _: &()) -> Html {
         let v = &draft.v;
         let from = draft
             .field("from", t!(v, "transfer-from"))

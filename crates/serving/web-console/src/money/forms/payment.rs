@@ -9,12 +9,12 @@ use api_types::transfers::NewTransfer;
 use api_types::values::{Decimal, Id, MinorUnits};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const DAY_S: u32 = 86_400;
 const HOLD_DAYS_MAX: u32 = 3_650;
 
-fn common_fields(draft: &Draft) -> Markup {
+fn common_fields(draft: &Draft) -> Html {
     let v = &draft.v;
     let account = |name: &str, label: String| {
         draft.account_field(
@@ -69,7 +69,7 @@ pub(super) fn new_transfer(payment: &Payment, code: u16) -> NewTransfer {
 }
 
 /// Shows a transfer's amount, accounts and description, followed by `more`.
-pub(super) fn summary(draft: &Draft, transfer: &Payment, more: Option<(String, Markup)>) -> Markup {
+pub(super) fn summary(draft: &Draft, transfer: &Payment, more: Option<(String, Html)>) -> Html {
     let mut facts = party_facts(&draft.v, &draft.directory, transfer);
     facts.extend(more);
     html! { (figure(&draft.v, &draft.directory, transfer)) (ui::facts(&facts)) }
@@ -79,7 +79,7 @@ pub(super) fn summary(draft: &Draft, transfer: &Payment, more: Option<(String, M
 pub(super) fn put_transfer(
     draft: &Draft,
     mut transfer: NewTransfer,
-    summary: Markup,
+    summary: Html,
     done: &'static str,
 ) -> Plan {
     transfer.id = Some(Id(draft.id()));
@@ -118,7 +118,7 @@ impl MoneyForm for Transfer {
         t!(v, "new-transfer")
     }
 
-    fn fields(draft: &Draft, _: &()) -> Markup {
+    fn fields(draft: &Draft, _: &()) -> Html {
         let v = &draft.v;
         html! {
             (common_fields(draft))
@@ -167,7 +167,7 @@ impl MoneyForm for Hold {
         draft.params.set("days", "7");
     }
 
-    fn fields(draft: &Draft, _: &()) -> Markup {
+    fn fields(draft: &Draft, _: &()) -> Html {
         let v = &draft.v;
         html! {
             (common_fields(draft))

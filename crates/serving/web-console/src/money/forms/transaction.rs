@@ -11,7 +11,7 @@ use api_types::accounts::Side;
 use api_types::payments::PaymentFacts;
 use api_types::transactions::{CreateTransaction, Posting};
 use api_types::values::{Decimal, Id};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const ROWS_MIN: usize = 3;
 const ROWS_MAX: usize = 40;
@@ -56,7 +56,7 @@ fn is_balanced(postings: &[Posting]) -> bool {
     !postings.is_empty() && ledgers.all(|ledger| total(ledger, Side::Debit) == total(ledger, Side::Credit))
 }
 
-pub(super) fn summary(draft: &Draft, postings: &[Posting], facts: &PaymentFacts) -> Markup {
+pub(super) fn summary(draft: &Draft, postings: &[Posting], facts: &PaymentFacts) -> Html {
     html! {
         (postings_table(&draft.v, &draft.directory, postings))
         (text_lines(&draft.v, facts, &None))
@@ -88,7 +88,7 @@ impl<const IS_JOURNAL_ENTRY: bool> MoneyForm for Transaction<IS_JOURNAL_ENTRY> {
         draft.params.set("rows", ROWS_MIN.to_string());
     }
 
-    fn fields(draft: &Draft, _: &()) -> Markup {
+    fn fields(draft: &Draft, _: &()) -> Html {
         let (v, rows) = (&draft.v, row_count(draft));
         html! {
             @if IS_JOURNAL_ENTRY {

@@ -10,7 +10,7 @@ use api_types::accounts::Side;
 use api_types::transactions::{CaptureTransaction, CreateTransaction, Posting, VoidTransaction};
 use api_types::transfers::{CreateReversal, StoredTransfer};
 use api_types::values::{Decimal, Id, Metadata};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeMap;
 
 /// The postings that would refund what remains of each leg.
@@ -55,7 +55,7 @@ fn net_postings(postings: &[Posting]) -> Vec<Posting> {
     net.filter(|posting| posting.amount.0 > 0).collect()
 }
 
-fn all_legs(draft: &Draft, legs: &[StoredTransfer]) -> Markup {
+fn all_legs(draft: &Draft, legs: &[StoredTransfer]) -> Html {
     html! {
         p { (t!(draft.v, "transaction-all-legs")) }
         (transfers::table(&draft.v, &draft.directory, &t!(draft.v, "transfers"), legs))
@@ -70,7 +70,7 @@ pub(super) fn date_field(draft: &Draft) -> Field {
         .hint(t!(draft.v, "financial-reversal-date-hint"))
 }
 
-pub(super) fn reversal_fields(draft: &Draft, chain: &Chain) -> Markup {
+pub(super) fn reversal_fields(draft: &Draft, chain: &Chain) -> Html {
     html! {
         p { (t!(draft.v, "reversal-hint")) }
         (all_legs(draft, &chain.legs))
@@ -144,7 +144,7 @@ impl MoneyForm for Reversal {
         draft.params.set("accounting_date", date.unwrap_or_default());
     }
 
-    fn fields(draft: &Draft, original: &WholeTransaction) -> Markup {
+    fn fields(draft: &Draft, original: &WholeTransaction) -> Html {
         reversal_fields(draft, &original.chain)
     }
 

@@ -7,9 +7,11 @@ use reconciliation::BreakKind::{
     Ambiguous, AmountMismatch, BalanceGap, DoesNotAddUp, MissingBalance, MissingInLedger, MissingInStatement,
 };
 use reconciliation::{
-    Book, BreakKind, LedgerEntry, Options, Record, read_statements, references_from_metadata,
+    Book, BreakKind, FILE_BYTES_MAX, ITEMS_MAX, LedgerEntry, Options, ReadLimits, Record, read_statements,
+    read_statements_from, references_from_metadata,
 };
 use serde_json::json;
+use std::io::Cursor;
 
 const UETR: &str = "6f1c2a3e-9b4d-4c5e-8f70-123456789abc";
 
@@ -139,15 +141,21 @@ fn a_statement_is_recognized_however_it_was_saved() {
     let mut book = Book::default();
     let text = mt940(10, 0, &[(500, "A")]);
     import(&mut book, &text, &[]);
-    for bytes in [
+    let latin1: Vec<u8> = text.chars().map(|c| c as u8).collect();
+    let limits = ReadLimits {
+        bytes: FILE_BYTES_MAX,
+        items: ITEMS_MAX,
+    };
+    let in_code_page = read_statements_from(Cursor::new(latin1), limits, "windows-1252".parse().ok());
+    let in_utf8 = [
         text.replace('\n', "\r\n").into_bytes(),
-        text.chars().map(|c| c as u8).collect(),
         text.replace(['ö', 'ß'], "?").into_bytes(),
         text.replace("DAILY", "DOWNLOAD2").into_bytes(),
         text.replace(IBAN, &format!("COBADEFF/{IBAN} EUR")).into_bytes(),
         text.repeat(2).into_bytes(),
-    ] {
-        let statements = read_statements(&bytes).unwrap();
+    ]
+    .map(|bytes| read_statements(&bytes).unwrap());
+    for statements in in_utf8.into_iter().chain([in_code_page.unwrap().statements]) {
         assert_eq!(
             book.plan_import(&statements, &[], &Options::default(), 1, 1)
                 .unwrap()

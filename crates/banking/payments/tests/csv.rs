@@ -362,7 +362,7 @@ fn a_file_shows_its_decimal_mark_unless_the_mapping_sets_it() {
     // An empty result is a refused amount.
     for (amounts, options, expected) in [
         (["250", "980,5", "1.250,50"], "", ["250", "980.5", "1250.50"]),
-        (["1,250", "1.250", "980,5"], "", ["1.250", "", "980.5"]),
+        (["1,250", "250", "980,5"], "", ["1.250", "250", "980.5"]),
         (["1,250", "1.250", "980.5"], "", ["", "1.250", "980.5"]),
         (["1,250", "1.250", "250"], "", ["", "1.250", "250"]),
         (
@@ -391,6 +391,7 @@ fn a_file_shows_its_decimal_mark_unless_the_mapping_sets_it() {
 fn a_file_that_mixes_conventions_is_refused_with_both_lines() {
     for (rows, column) in [
         (["980,5", "1", "980.5"], "amount"),
+        (["155.250", "1", "155,5"], "amount"),
         (["1;22/11/2026", "1;2026-11-22", "1;11/22/2026"], "execution_date"),
     ] {
         let error = read_csv(csv_with_amounts(&rows).as_bytes(), &mapping(), &mut no_progress())
@@ -401,6 +402,44 @@ fn a_file_that_mixes_conventions_is_refused_with_both_lines() {
             "{error}"
         );
     }
+}
+
+#[test]
+fn an_amount_that_its_comma_has_split_is_refused_even_if_the_last_cell_is_empty() {
+    for (cells, is_paid) in [
+        ("1,250.00,", false),
+        ("980,50,", false),
+        ("1,250,000.00,,", false),
+        ("980,Rent,", true),
+        ("980.00,50,", true),
+        ("980,50", true),
+    ] {
+        let csv = format!(
+            "payment_id,debtor_account,creditor_account,currency,amount,remittance\nS-1,{},{},EUR,{cells}\n",
+            own_iban(1),
+            own_iban(3)
+        );
+        let (_, _, issue) = &parse_payments(&csv, "")[0];
+        assert_eq!(issue.is_empty(), is_paid, "{cells}: {issue}");
+    }
+}
+
+#[test]
+fn the_words_of_a_file_in_a_code_page_are_shown_as_they_were_read() {
+    let text = MAPPING.replace(
+        "[transfer_codes]",
+        "[csv]\nencoding = 'windows-1251'\n[transfer_codes]",
+    );
+    let mapping = Mapping::parse(&text, "mapping.toml").unwrap();
+    let header = "payment_id;debtor_account;creditor_account;amount;currency;remittance";
+    let start = format!("{header}\nS-1;{};{};1;EUR;", own_iban(1), own_iban(3));
+    let file = read_csv(
+        &[start.as_bytes(), b"M\xfcller\n"].concat(),
+        &mapping,
+        &mut no_progress(),
+    )
+    .unwrap();
+    assert!(file.notes[0].ends_with("\"Mьller\""), "{:?}", file.notes);
 }
 
 #[test]

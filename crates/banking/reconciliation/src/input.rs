@@ -6,7 +6,6 @@
 mod census;
 mod zip;
 
-use crate::error::quote;
 use crate::memory;
 use crate::{Statement, StatementError, camt, mt940};
 use flate2::Crc;
@@ -171,29 +170,15 @@ fn read_file(
 /// Any code page decodes any file, so only a person can see that the wrong one was named. Words are shown without digits,
 /// because a description may hold a card number.
 fn spelling_check(statements: &[Statement]) -> Option<String> {
-    const WORDS_MAX: usize = 8;
     let entries = statements.iter().flat_map(|it| &it.entries);
     let texts = entries.flat_map(|entry| {
         let details = entry.details.iter();
         let texts = details.flat_map(|it| it.counterparty_name.iter().chain([&it.description]));
         texts.chain([&entry.description])
     });
-    let mut shown = Vec::new();
-    for word in texts
-        .flat_map(|text| text.split(|c: char| c.is_numeric() || (c.is_ascii() && !c.is_alphabetic())))
-        .filter(|word| !word.is_ascii())
-        .map(quote)
-    {
-        if !shown.contains(&word) {
-            shown.push(word);
-        }
-        if shown.len() == WORDS_MAX {
-            break;
-        }
-    }
-    let shown = shown.join(", ");
-    (!shown.is_empty())
-        .then(|| format!("if these words are misspelled, the file has another encoding: {shown}"))
+    let mut sample = text_input::SpellingSample::default();
+    texts.for_each(|text| sample.add(text));
+    sample.warning()
 }
 
 enum Compression {

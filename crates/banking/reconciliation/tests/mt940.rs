@@ -240,3 +240,14 @@ fn the_entries_of_an_interim_report_are_pending() {
     let statements = read(":20:A\n:25:1\n:34F:EUR0,\n:13D:2603021200+0100\n:61:260302C5,NTRF\n:90C:1EUR5,\n");
     assert!(statements[0].entries[0].is_pending && !statements[0].adds_up());
 }
+
+#[test]
+fn a_point_that_may_group_thousands_is_refused() {
+    let statement =
+        |amount| format!(":20:A\n:25:1\n:28C:1\n:60F:C260301EUR{amount}\n:62F:C260301EUR{amount}\n");
+    assert!(read_statements(statement("10.000").as_bytes()).is_err());
+    assert_eq!(
+        read(&statement("10.00"))[0].opening,
+        read(&statement("10,000"))[0].opening
+    );
+}

@@ -33,7 +33,7 @@ pub enum TextError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodingProblem {
     #[error(
-        "the text is in UTF-8, and {0} would garble it; save the whole file as UTF-8, and set `encoding` to utf-8"
+        "the text looks like UTF-8, which {0} would garble; open the file in a program that shows its names correctly, and save it as UTF-8. Then set `encoding` to utf-8, or correct the declaration of an XML file"
     )]
     IsUtf8(&'static str),
     #[error(
@@ -51,6 +51,8 @@ pub enum RowProblem {
     TooLong,
     #[error("the row has more than {ROW_CELLS_MAX} cells")]
     TooWide,
+    #[error("this is a second header with other columns; import each table as a file of its own")]
+    OtherHeader,
     /// `column` counts from 0.
     #[error("cell {} lacks its closing quote, or a quote within it is not doubled", .column + 1)]
     UnclosedQuote { column: usize },

@@ -5,7 +5,7 @@
 //!
 //! # File map
 //!
-//! - Choosing the encoding: `encoding.rs`. Decoding a stream: `reader.rs`.
+//! - Choosing the encoding: `encoding.rs`. Decoding a stream: `reader.rs`. Showing the result: `spelling.rs`.
 //! - The delimiter and the header row: `csv/table.rs`. Quoting: `csv/records.rs`.
 //! - Numbers: `cells/number.rs`. Dates and times: `cells/time.rs`.
 
@@ -14,12 +14,14 @@ pub mod csv;
 pub mod encoding;
 mod error;
 mod reader;
+mod spelling;
 #[cfg(test)]
 mod tests;
 
 pub use encoding::NamedEncoding;
 pub use error::{EncodingProblem, RowProblem, TextError};
 pub use reader::TextReader;
+pub use spelling::SpellingSample;
 
 use flate2::read::MultiGzDecoder;
 use std::borrow::Cow;

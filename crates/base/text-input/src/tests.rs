@@ -234,6 +234,19 @@ fn the_header_decides_the_delimiter_and_is_not_a_row() {
 }
 
 #[test]
+fn a_second_header_with_other_columns_is_an_error() {
+    for text in [
+        "name;id\nA;1\nid;name\n2;B\n",
+        "name;id;amount\nA;1;5\nnote;amount;name;id\n;7;B;2\n",
+    ] {
+        let table = Table::find(text, |row| row.columns_named("name").count()).unwrap();
+        let reason = RowProblem::OtherHeader;
+        let error = table.rows.collect::<Result<Vec<_>, _>>().err();
+        assert_eq!(error, Some(TextError::Row { line: 3, reason }), "{text}");
+    }
+}
+
+#[test]
 fn a_stopped_request_is_not_the_end_of_the_file() {
     let expired = budget::Allowance::new(
         budget::Budget::of_process(),

@@ -113,7 +113,10 @@ fn parse_command(version: &'static str) -> Command {
     let parsed = try_parse(&mut command_line().version(version), std::env::args_os());
     match parsed {
         Ok(command) => command,
-        Err(error) => usage::with_valid_options(error, command_line(), std::env::args()).exit(),
+        Err(error) => {
+            let error = usage::with_group(error, &command_line());
+            usage::with_valid_options(error, command_line(), std::env::args()).exit()
+        }
     }
 }
 
@@ -197,6 +200,13 @@ mod tests {
                 parse(&format!("shanraq {group} {command} {options}"))
             );
         }
+    }
+
+    #[test]
+    fn a_command_without_its_group_gets_a_hint() {
+        let error = try_parse(&mut command_line(), ["shanraq", "user", "list"]).unwrap_err();
+        let message = usage::with_group(error, &command_line()).to_string();
+        assert!(message.contains("`shanraq access user`"), "{message}");
     }
 
     #[test]

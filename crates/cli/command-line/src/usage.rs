@@ -1,4 +1,4 @@
-//! Helps with common mistakes: an unknown option, and an amount in the wrong unit.
+//! Helps with common mistakes: an unknown option, a command without its group, and an amount in the wrong unit.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command, Error};
@@ -25,6 +25,23 @@ pub fn with_valid_options(
         .collect();
     let tip = format!("valid options: {}", names.join(", "));
     error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    error
+}
+
+/// Names the groups that have an unknown command, instead of a command with a similar spelling.
+pub fn with_group(mut error: Error, root: &Command) -> Error {
+    let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand) else {
+        return error;
+    };
+    let groups = root
+        .get_subcommands()
+        .filter(|it| it.find_subcommand(name).is_some());
+    let lines = Vec::from_iter(groups.map(|group| format!("`shanraq {} {name}`", group.get_name())));
+    if !lines.is_empty() {
+        error.remove(ContextKind::SuggestedSubcommand);
+        let tip = format!("did you mean {}?", lines.join(" or "));
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
     error
 }
 

@@ -21,6 +21,18 @@ fn assert_hits(list: &str, kind: TextKind, cases: &[(&str, usize)]) {
 }
 
 #[test]
+fn a_title_with_the_word_name_is_not_taken_for_the_header() {
+    let list = "Name;Fraud team;\nDate;2026-11-30;\n;;\nreference;name;country\nFR-B;Quellmar Vantrek;PL\n";
+    assert_eq!(read(list).0.entries.len(), 1);
+    assert_hits(list, TextKind::Name, &[("Quellmar Vantrek", 1)]);
+    let unclear = "Name;Fraud team\nnotes;name\nnew;Quellmar Vantrek\n";
+    let error = read_list_with_warnings(&[unclear.as_bytes()], None)
+        .err()
+        .unwrap();
+    assert!(error.to_string().contains("could both be the header"), "{error}");
+}
+
+#[test]
 fn identifiers_match_exactly_and_an_institution_includes_its_branches() {
     let list = "name,bic,account\nQuellmar,QUELDEFFXXX;BRAMGB2L123,0012-345\n,,DE89 3704 0044 0532 0130 00\n";
     let cases = [

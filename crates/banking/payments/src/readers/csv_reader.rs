@@ -22,7 +22,7 @@ use payment_model::{
     Visitor, WalkEvent,
 };
 use text_input::cells::{normalize_char, strip_text_quoting};
-use text_input::{EncodingProblem, NamedEncoding, TextReader};
+use text_input::{EncodingProblem, NamedEncoding, SpellingSample, TextReader};
 
 /// The number of leading [`CSV_COLUMNS`] that are required.
 const REQUIRED_COLUMN_COUNT: usize = 5;
@@ -84,7 +84,11 @@ impl CsvFile {
         let mut table = Table::open(text, layout, schema)?.with_decimal_mark(mark);
         let mut batches = BatchGrouper::default();
         let mut skipped = SkippedRows::default();
+        let mut spelling = SpellingSample::default();
         while let Some(row) = table.next()? {
+            if encoding.is_code_page() {
+                row.non_empty_cells().for_each(|(_, cell)| spelling.add(cell));
+            }
             if !skipped.should_skip(&row, mapping) {
                 batches.add_row(&row, mapping, visitor)?;
             }
@@ -92,6 +96,7 @@ impl CsvFile {
         batches.end_batch(visitor)?;
         let (notes, total_mismatch) = skipped.finish();
         initiation.notes = notes;
+        initiation.notes.extend(spelling.warning());
         initiation.issues.extend(total_mismatch);
         Ok(initiation)
     }

@@ -143,7 +143,7 @@ const TEXT_FORMATS: &[(&str, UnsupportedType)] = &[
 
 fn detect_text_format(text: &str) -> Option<UnsupportedType> {
     if text.is_empty() {
-        return Some(("an empty file", USE_SUPPORTED_FORMAT));
+        return Some(("an empty file", "check that it was saved completely"));
     }
     let has_prefix = |prefix: &str| {
         let start = text.get(..prefix.len());

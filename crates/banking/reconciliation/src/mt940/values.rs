@@ -4,6 +4,7 @@ use crate::references::reference;
 use crate::statement::{bank_date, join_words};
 use crate::{Amount, Balance, Entry};
 use jiff::civil::Date;
+use text_input::cells::{DecimalMark, Number};
 
 /// The length of the account owner's reference in the standard. Some banks write longer ones.
 const REFERENCE_CHARS: usize = 16;
@@ -133,7 +134,10 @@ impl<'a> Scanner<'a> {
         let is_part = |byte: &u8| matches!(byte, b'0'..=b'9' | b',' | b'.');
         let (digits, rest) = self.0.split_at(self.0.bytes().take_while(is_part).count());
         self.0 = rest;
-        Amount::parse(&digits.replace(',', "."))
+        // The standard has a decimal comma, so the point of `10.000` may group thousands.
+        let is_ambiguous =
+            Number::parse(digits, DecimalMark::Comma).is_ok_and(|it| it.unclear_separator == Some('.'));
+        Amount::parse(&digits.replace(',', ".")).filter(|_| !is_ambiguous)
     }
 
     /// Reads the dates, the marks and the amount of a statement line.

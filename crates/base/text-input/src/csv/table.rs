@@ -3,12 +3,16 @@
 use super::{Record, Records};
 use crate::{RowProblem, TextError};
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::io::BufRead;
 
 /// The delimiters that spreadsheets and exports use.
 const DELIMITERS: &[u8] = b",;\t|";
 /// The header is among this many rows that have a value.
-const PROBED_ROWS: usize = 50;
+pub const PROBED_ROWS: usize = 50;
+/// A row is a header if this many of its first [`PROBED_CELLS`] are names from the file's header.
+const HEADER_NAMES_MIN: usize = 3;
+const PROBED_CELLS: usize = 8;
 
 /// How a file is laid out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,6 +102,7 @@ impl<R: BufRead> Table<R> {
         let mut rows = Rows {
             records: Records::new(source, layout.delimiter),
             header: Record::default(),
+            names: BTreeSet::new(),
         };
         let mut titles = Vec::new();
         let header = loop {
@@ -107,6 +112,10 @@ impl<R: BufRead> Table<R> {
             }
         };
         rows.header = header.clone();
+        rows.names = used_cells(&header)
+            .filter(|it| !it.is_empty())
+            .map(str::to_owned)
+            .collect();
         Ok(Self { titles, header, rows })
     }
 }
@@ -121,14 +130,21 @@ impl<'a> Table<&'a [u8]> {
     }
 }
 
-/// The rows below a header that have a value, up to the first error. Joined files repeat the header, which is skipped.
+/// The rows below a header that have a value. Joined files repeat the header, which is skipped if it is the same.
 #[derive(Clone)]
 pub struct Rows<R> {
     records: Records<R>,
     header: Record,
+    names: BTreeSet<String>,
 }
 
 impl<R> Rows<R> {
+    fn is_header(&self, record: &Record) -> bool {
+        let cells = used_cells(record).take(PROBED_CELLS);
+        let found = cells.filter(|cell| self.names.contains(*cell)).count();
+        found >= self.names.len().clamp(2, HEADER_NAMES_MIN)
+    }
+
     pub fn source(&self) -> &R {
         &self.records.source
     }
@@ -138,11 +154,28 @@ impl<R: BufRead> Iterator for Rows<R> {
     type Item = Result<Record, TextError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let header = &self.header;
-        let is_skipped = |record: &Record| {
-            let cells = record.cells().map(|cell| cell.trim_start_matches('\u{feff}'));
-            record.used_width() == 0 || (header.width() > 1 && cells.eq(header.cells()))
-        };
-        self.records.find(|record| !record.as_ref().is_ok_and(is_skipped))
+        loop {
+            let record = match self.records.next()? {
+                Ok(record) => record,
+                Err(error) => return Some(Err(error)),
+            };
+            let is_repeated = self.header.width() > 1 && used_cells(&record).eq(used_cells(&self.header));
+            if is_repeated || record.used_width() == 0 {
+                continue;
+            }
+            return Some(match self.is_header(&record) {
+                true => Err(TextError::Row {
+                    line: record.line,
+                    reason: RowProblem::OtherHeader,
+                }),
+                false => Ok(record),
+            });
+        }
     }
+}
+
+/// The cells up to the last value. A joined file may start with a byte order mark.
+fn used_cells(record: &Record) -> impl Iterator<Item = &str> {
+    let cells = record.cells().take(record.used_width());
+    cells.map(|cell| cell.trim_start_matches('\u{feff}'))
 }

@@ -45,7 +45,7 @@ impl From<TextError> for ListError {
         let message = error.to_string();
         match error {
             TextError::Row {
-                reason: RowProblem::UnclosedQuote { .. },
+                reason: RowProblem::UnclosedQuote { .. } | RowProblem::OtherHeader,
                 ..
             }
             | TextError::DamagedGzip(_)

@@ -10,6 +10,7 @@ use crate::input::table::{Row, RowErrors, Table};
 use crate::list::{EntryKind, List, Source};
 use crate::{identifier, normalize};
 use std::collections::BTreeSet;
+use text_input::csv::PROBED_ROWS;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Column {
@@ -47,6 +48,27 @@ const PLACEHOLDERS: [&str; 6] = ["", "-", "n/a", "none", "null", "unknown"];
 
 pub(super) fn is_header(row: &Row) -> bool {
     row.column(NAME).or(row.column(FAMILY)).is_some()
+}
+
+/// The number of known columns, so that a title such as `Name;Fraud team` loses to the real header.
+pub(super) fn header_score(row: &Row) -> usize {
+    match is_header(row) {
+        true => Layout::new(row).positions.iter().map(Vec::len).sum(),
+        false => 0,
+    }
+}
+
+/// Refuses a file whose names would come from another column if a later row were its header.
+fn require_clear_header(table: &Table<'_>) -> Result<(), ListError> {
+    let (header, score) = (&table.header, header_score(&table.header));
+    let mut rows = table.rows().take(PROBED_ROWS).map_while(Result::ok);
+    let rival = rows.find(|row| header_score(row) >= score && row.column(NAME) != header.column(NAME));
+    rival.filter(|_| header.width() > 1).map_or(Ok(()), |row| {
+        Err(row.damaged(&format!(
+            "this row and line {} could both be the header; remove the title rows, or add a column such as `reference`",
+            header.line
+        )))
+    })
 }
 
 struct Layout {
@@ -218,6 +240,7 @@ fn family_first(name: &str, family: &str) -> Option<String> {
 }
 
 pub(super) fn read_csv(table: &Table<'_>, warnings: &mut Vec<String>) -> Result<List, ListError> {
+    require_clear_header(table)?;
     let (header, layout) = (&table.header, Layout::new(&table.header));
     let name_column = header.column(NAME);
     let (mut list, mut ambiguous_line) = (ListBuilder::new(table.text.len()), None);

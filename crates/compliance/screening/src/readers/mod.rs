@@ -86,8 +86,8 @@ fn read_single_file(text: &str, warnings: &mut Vec<String>) -> Result<List, List
     }
     // A publisher's header wins over a row that merely has a cell `name`.
     let table = Table::find(text, |row: &Row| match uk::is_header(row) || eu::is_header(row) {
-        true => 2,
-        false => usize::from(custom::is_header(row)),
+        true => usize::MAX,
+        false => custom::header_score(row),
     })?;
     if uk::is_header(&table.header) {
         return uk::read_csv(&table, text.ends_with('\n'), warnings);

@@ -6,7 +6,7 @@ use crate::readers::reading;
 use crate::readers::verified_file::HEAD_BYTES;
 use payment_model::mapping::CsvOptions;
 use payment_model::{Issue, LocatedError, PaymentsError, Reason};
-use text_input::cells::{Convention, DateOrder, DecimalMark};
+use text_input::cells::{Convention, DateOrder, DecimalMark, Number};
 use text_input::csv::{Layout, Record, Rows};
 use text_input::{NamedEncoding, RowProblem, TextError, TextReader};
 
@@ -34,6 +34,7 @@ pub(crate) struct Table<'a> {
     positions: Vec<(&'static str, usize)>,
     /// The rows above the header that have not been returned yet.
     title_rows: std::vec::IntoIter<Record>,
+    delimiter: u8,
     amounts: AmountFormat,
     /// What the rows have shown. Each is `None` if the mapping decides.
     decimal_mark: Option<Convention<DecimalMark>>,
@@ -110,6 +111,7 @@ impl<'a> Table<'a> {
             positions: names.filter(|(name, _)| !name.is_empty()).collect(),
             columns,
             title_rows: titles.into_iter(),
+            delimiter: layout.delimiter,
             amounts: AmountFormat {
                 mark: options.decimal_mark.unwrap_or_default(),
                 thousands_separator: options.thousands_separator,
@@ -158,6 +160,7 @@ impl<'a> Table<'a> {
             None
         } else {
             self.stray_cell_error(&record)
+                .or_else(|| self.split_amount_error(&record))
         };
         if !is_title && error.is_none() {
             self.check_conventions(&record)?;
@@ -179,7 +182,7 @@ impl<'a> Table<'a> {
             let cell = record.cell(index);
             let observed = match (&mut self.decimal_mark, &mut self.date_order) {
                 (Some(mark), _) if AMOUNT_COLUMNS.contains(&name) => {
-                    mark.observe(record.line, DecimalMark::shown_by(cell))
+                    mark.observe(record.line, shown_mark(cell))
                 }
                 (_, Some(order)) if DATE_COLUMNS.contains(&name) => {
                     order.observe(record.line, DateOrder::shown_by(cell))
@@ -189,6 +192,30 @@ impl<'a> Table<'a> {
             observed.map_err(|reason| csv_error(record.line, name, &format!("{cell:?} {reason}")))?;
         }
         Ok(())
+    }
+
+    /// Reports an amount such as `1,250.00` that its comma has split, if the surplus cell at the row's end is empty.
+    fn split_amount_error(&self, record: &Record) -> Option<String> {
+        if self.delimiter != b',' || record.width() <= self.columns.len() {
+            return None;
+        }
+        let amounts = self
+            .positions
+            .iter()
+            .filter(|(name, _)| AMOUNT_COLUMNS.contains(name));
+        let pairs = amounts.map(|&(_, index)| [record.cell(index), record.cell(index + 1)]);
+        let joined = pairs
+            .filter(|[left, right]| left.ends_with(char::is_numeric) && right.starts_with(char::is_numeric))
+            .map(|pair| pair.join(","))
+            .find(|joined| {
+                let number = joined.trim_matches(|c: char| !c.is_numeric());
+                [DecimalMark::Point, DecimalMark::Comma]
+                    .into_iter()
+                    .any(|mark| Number::parse(number, mark).is_ok())
+            })?;
+        Some(format!(
+            "the row has more cells than the header, so its amount may be {joined:?}; put the amount in quotes"
+        ))
     }
 
     /// Reports text outside any column. It may belong to the previous cell, in which case all later cells are
@@ -209,6 +236,17 @@ impl<'a> Table<'a> {
             index + 1
         ))
     }
+}
+
+/// The point of `1.250` counts as decimal, so that no other row can change what such an amount pays.
+fn shown_mark(cell: &str) -> Option<DecimalMark> {
+    DecimalMark::shown_by(cell).or_else(|| {
+        let number = cell.trim_matches(|c: char| !c.is_numeric());
+        let number = number
+            .contains('.')
+            .then(|| Number::parse(number, DecimalMark::Point));
+        number?.is_ok().then_some(DecimalMark::Point)
+    })
 }
 
 impl Column {

@@ -155,7 +155,7 @@ fn mapping_selects_the_decimal_comma_and_encoding() {
         .expect_err("the file has two encodings")
         .to_string();
     assert!(
-        error.starts_with("PAY-0001: line 2: the text is in UTF-8"),
+        error.starts_with("PAY-0001: line 2: the text looks like UTF-8"),
         "{error}"
     );
 }

@@ -346,7 +346,7 @@ impl Bank {
             self.write(&format!("checkpoint-{shard}"), &fetch("checkpoint"));
             self.write(&format!("log-{shard}.key"), &fetch("key"));
             let export = self.environment.path(&format!("export-{shard}"));
-            fetch(&format!("ledger export --out {}", export.display()));
+            fetch(&format!("export --out {}", export.display()));
             tamper(&export);
             let arguments = format!("export-{shard} --key log-{shard}.key --checkpoint checkpoint-{shard}");
             let output = self.environment.run_offline(&format!("audit verify {arguments}"));

@@ -81,7 +81,7 @@ fn a_served_restore_starts_from_a_base_backup_and_backups_are_named_and_expired(
         fixture.run_backup(&[args, &["--json", "--from", &url]].concat())
     };
     let names = || -> Vec<Value> {
-        let points = run_on_archive(&["points"]).json();
+        let points = run_on_archive(&["base-backups"]).json();
         let points = points.as_array().expect("the base backups are an array").iter();
         points.map(|point| point["names"].clone()).collect()
     };

@@ -66,7 +66,11 @@ fn lists_freezes_breaks_and_periods_survive_a_restore() {
     assert_eq!(pay(&node, 61, 3, "--amount 1"), "compliance");
     assert_eq!(pay(&node, 62, 2, "--amount 5.01"), "limit");
     assert_eq!(pay(&node, 63, 2, "--amount 5.00"), "created");
-    assert!(node.run_ok("case list").stdout.contains("Vantrek,Orlo"));
+    assert!(
+        node.run_ok("compliance case list")
+            .stdout
+            .contains("Vantrek,Orlo")
+    );
     let repeated: Value = serde_json::from_str(&node.run(&format!("{import} --json")).stdout).unwrap();
     assert_eq!(
         [
@@ -111,8 +115,8 @@ fn a_scheduled_hit_fails_when_due_and_monitoring_resumes_after_a_kill() {
 
     let node = Node::start_in(&data);
     assert_eq!(pay(&node, 3, 4, "--amount 1"), "created");
-    eventually(|| node.run_ok("case list").stdout.contains("fan_out"));
-    assert!(node.run_ok("aml backtest").stdout.contains("fan_out"));
+    eventually(|| node.run_ok("compliance case list").stdout.contains("fan_out"));
+    assert!(node.run_ok("compliance aml backtest").stdout.contains("fan_out"));
 
     // An attempt counts only if the list was in force before the transfer fell due.
     let list = write(directory.path(), "list.csv", "name\nOrlo Vantrek\n");

@@ -53,7 +53,7 @@ impl ImportFixture {
 
     /// Runs the import with a terminal as its standard output.
     fn import_on_terminal(&self, node: &Node, line: &str) -> CommandOutput {
-        let line = format!("{} import {line}", harness::binary::path());
+        let line = format!("{} payment-file import {line}", harness::binary::path());
         let mut command = harness::binary::isolated("script");
         command.env("SHELL", "/bin/bash");
         command

@@ -82,7 +82,8 @@ fn a_lost_administrator_key_is_recovered_with_the_ledgers_key_file() {
     let (root, keys) = (CliUser(folder.path().join("root")), data.join("keys"));
     root.run_ok(&node, &format!("access init --key-file {}", keys.display()));
     std::fs::remove_file(&root.0).expect("the key file exists");
-    CommandOutput::capture(&mut root.command(&node, "user list")).assert_fails(1, &["SHANRAQ_KEY_FILE"]);
+    CommandOutput::capture(&mut root.command(&node, "access user list"))
+        .assert_fails(1, &["SHANRAQ_KEY_FILE"]);
 
     let other = folder.path().join("other");
     drop(Node::start_in(&other));
@@ -142,5 +143,5 @@ fn an_invited_user_logs_in_and_the_session_survives_a_restart() {
         let id = session["id"].as_str().expect("the id is a string");
         CommandOutput::capture(&mut aida.command(&node, &format!("access session revoke {id}")));
     }
-    CommandOutput::capture(&mut aida.command(&node, "session list")).assert_fails(1, &["revoked"]);
+    CommandOutput::capture(&mut aida.command(&node, "access session list")).assert_fails(1, &["revoked"]);
 }

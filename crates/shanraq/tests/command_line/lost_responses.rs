@@ -56,7 +56,9 @@ impl AdminFixture {
     }
 
     fn has_user(&self, name: &str) -> bool {
-        self.run_at(&self.node.address, "user list").stdout.contains(name)
+        self.run_at(&self.node.address, "access user list")
+            .stdout
+            .contains(name)
     }
 }
 

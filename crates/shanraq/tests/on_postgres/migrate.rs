@@ -227,7 +227,7 @@ fn a_killed_migration_leaves_no_usable_ledger_and_resumes_when_repeated() {
     for command in [
         &["serve", "--listen", "127.0.0.1:0"][..],
         &["up", "--once"],
-        &["verify"],
+        &["node", "verify"],
     ] {
         let error = expect_failure(shanraq().args(command).arg("--dir").arg(&copy));
         assert!(error.contains("NOD-0026"), "{error}");

@@ -37,7 +37,7 @@ fn freezes_limits_screening_monitoring_and_periods_hold_on_every_shard() {
 
     let listed = json!({ "metadata": { "payee": "Vantrek, Orlo" } });
     assert_eq!(pay(with(ids.transfer(10, [1, 2], 1), &listed)), "compliance");
-    eventually(|| node.run_ok("case list").stdout.contains("Vantrek"));
+    eventually(|| node.run_ok("compliance case list").stdout.contains("Vantrek"));
     node.run_ok(&format!("account freeze {} --reason order", ids.on(2, 1)));
     assert_eq!(pay(ids.transfer(11, [1, 2], 1)), "compliance");
     node.run_ok(&format!("account unfreeze {} --reason lifted", ids.on(2, 1)));
@@ -57,7 +57,7 @@ fn freezes_limits_screening_monitoring_and_periods_hold_on_every_shard() {
         [via(0, 2), via(2, 0), via(1, 0)].map(pay),
         ["created", "created", "limit"]
     );
-    eventually(|| node.run_ok("case list").stdout.contains("fan_out"));
+    eventually(|| node.run_ok("compliance case list").stdout.contains("fan_out"));
 
     node.run_ok("ledger period close now --name first --yes");
     let period = node.run_ok("ledger period show first --json").json();

@@ -75,7 +75,7 @@ fn a_wrong_clock_is_refused_at_the_start_or_named_in_the_list() {
         let log = fs::read_to_string(bank.path(&format!("{shard}.log"))).unwrap();
         assert!(log.contains("NOD-0035"), "{log}");
         nodes[shard] = Node::start(&mut bank.serve(shard));
-        eventually(|| nodes[0].run("shard list").code == 0);
+        eventually(|| nodes[0].run("cluster shard list").code == 0);
         assert_eq!(
             send(&nodes[0], "", &[ids.transfer(number, [0, 1], 1)]),
             ["created"]

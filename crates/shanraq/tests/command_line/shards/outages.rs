@@ -120,7 +120,7 @@ fn other_shards_work_while_one_is_down_and_a_rolled_back_shard_stops() {
             .0,
         503
     );
-    assert_eq!(first.run("shard list").code, 2);
+    assert_eq!(first.run("cluster shard list").code, 2);
 
     drop((first, second, rolled_back));
     forget_marks();
@@ -128,5 +128,5 @@ fn other_shards_work_while_one_is_down_and_a_rolled_back_shard_stops() {
     let _second = start(1, "1");
     let third = start(2, "2");
     pay(&third, 13, [2, 1]);
-    eventually(|| first.run("shard list").code == 0);
+    eventually(|| first.run("cluster shard list").code == 0);
 }

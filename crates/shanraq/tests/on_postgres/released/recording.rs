@@ -229,9 +229,12 @@ url = 'file://{}'
         let admin = self.user(node, "admin");
         let totals = || admin.get("/v1/ledgers/756/trial-balance")["by_code"].take();
         let original_totals = totals();
+        // Earlier releases recorded the command without its group.
+        let import = command_line(&self.expected["import"]);
+        let import = import.trim_start_matches("payment-file ");
         harness::binary::run_checked(
             admin
-                .command(&command_line(&self.expected["import"]))
+                .command(&format!("payment-file {import}"))
                 .current_dir(&self.folder),
         );
         assert_eq!(items(&totals()), items(&original_totals));

@@ -4,7 +4,7 @@ use super::{CsvOptions, MAX_CSV_ROWS, Row, is_number, parse_time, quoted, row_er
 use crate::error::AutoscaleError;
 use text_input::TextError;
 use text_input::cells::{DateOrder, Moment};
-use text_input::csv::{Layout, Record, Table};
+use text_input::csv::{Layout, Record, Records, Table};
 
 /// The column of numbers is chosen from this many rows.
 const PROBED_ROWS: usize = 200;
@@ -17,7 +17,7 @@ pub(super) fn read_rows(text: &str, options: &CsvOptions) -> Result<Vec<Row>, Au
     let Table {
         mut titles,
         header: sample,
-        rows,
+        ..
     } = Table::open(text.as_bytes(), layout)?;
     let found = time_column(&sample).ok_or_else(|| no_rows(text))?;
     // A mistyped row above the sample counts as data, so that it is refused rather than skipped.
@@ -27,6 +27,12 @@ pub(super) fn read_rows(text: &str, options: &CsvOptions) -> Result<Vec<Row>, Au
         .into_iter()
         .rfind(|record| record.used_width() > 1 && as_time(record.cell(found)).is_none())
         .unwrap_or_default();
+    // The table's own rows would take one that shares the sample's labels for a second header.
+    let is_later = |record: &Record| {
+        record.line > sample.line && record.used_width() > 0 && !record.cells().eq(sample.cells())
+    };
+    let rows =
+        Records::new(text.as_bytes(), layout.delimiter).filter(|it| it.as_ref().map_or(true, is_later));
     let is_skipped = |record: &Record| record.cell(0).starts_with('#') || record.cells().eq(header.cells());
     let data = early_rows.into_iter().chain([sample.clone()]).map(Ok).chain(rows);
     let data = data.filter(|record| !record.as_ref().is_ok_and(is_skipped));
@@ -184,5 +190,21 @@ fn no_rows(text: &str) -> AutoscaleError {
     match text.lines().zip(1..).find(is_data) {
         Some((text, line)) => row_error(line, format!("{} is not {expected}", quoted(text))),
         None => AutoscaleError::InvalidFile(format!("no row has {expected}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_that_share_their_labels_are_all_data() {
+        let text =
+            "time,job,host,zone,value\n2026-11-22 10:00,api,h1,east,5\n2026-11-22 10:01,api,h1,east,7\n";
+        let rows = read_rows(text, &CsvOptions::default()).unwrap();
+        assert_eq!(
+            Vec::from_iter(rows.iter().map(|it| it.value.as_str())),
+            ["5", "7"]
+        );
     }
 }

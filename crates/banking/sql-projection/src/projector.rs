@@ -87,10 +87,8 @@ impl Projector {
         metrics: Arc<Metrics>,
     ) -> Result<Self, ProjectionError> {
         let is_separate = options.has_separate_tables;
-        let target = TableWriter::open(candidate, is_separate)?;
-        if let Some(window) = options.retention {
-            crate::lock_table::check(&target.session, window)?;
-        }
+        let target = TableWriter::open(candidate, is_separate, options.retention)?;
+        target.check_lock_table()?;
         let (position, replica) = target.load()?;
         metrics.record_position(&position);
         let throttle = WalThrottle::new(!is_separate && source.wal_status()?.is_some());

@@ -17,6 +17,7 @@ use ledger::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::pin::pin;
+use std::time::Duration;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Error, Row, Statement};
 
@@ -132,6 +133,7 @@ pub(crate) struct TableWriter {
     /// The partitions that the current step has created but not attached, each with the statement that fills it.
     staged: BTreeMap<u64, Statement>,
     is_in_step: bool,
+    retention: Option<Duration>,
 }
 
 struct Statements {
@@ -151,6 +153,7 @@ impl TableWriter {
     pub(crate) fn open(
         CandidateSession(session): CandidateSession,
         is_separate: bool,
+        retention: Option<Duration>,
     ) -> Result<Self, ProjectionError> {
         let stages_partitions = is_separate && supports_staging(&session)?;
         if is_separate && !stages_partitions {
@@ -178,6 +181,14 @@ impl TableWriter {
             stages_partitions,
             staged: BTreeMap::new(),
             is_in_step: false,
+            retention,
+        })
+    }
+
+    /// Fails if the retained partitions, with those of the current step, are too many for the server.
+    pub(crate) fn check_lock_table(&self) -> Result<(), ProjectionError> {
+        self.retention.map_or(Ok(()), |window| {
+            crate::lock_table::check(&self.session, window, self.staged.len())
         })
     }
 
@@ -286,7 +297,8 @@ impl TableWriter {
         })?;
         self.staged.extend(staged.map(|statement| (partition, statement)));
         self.partitions.insert(partition);
-        Ok(())
+        // The step is not committed yet, so no reader has seen the partition.
+        self.check_lock_table()
     }
 
     /// Builds the indexes of the staged partitions. Readers see them once the step commits.

@@ -126,25 +126,47 @@ fn a_load_that_is_stopped_or_disconnected_at_any_point_leaves_whole_steps() {
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn a_window_that_does_not_fit_the_lock_table_is_refused() {
-    let (fixture, history, _directory) = start(0);
-    let partition_s = fixture.sql_in(SEPARATE, "select partition_s from ledger.layout");
-    let open = |partitions: u64| {
+fn a_long_window_runs_until_its_partitions_would_not_fit_the_lock_table() {
+    let (fixture, history, _directory) = start(30);
+    let open = |window_s: u64| {
         let options = ProjectorOptions {
             has_separate_tables: true,
-            retention: Some(Duration::from_secs(
-                partitions * partition_s.parse::<u64>().unwrap(),
-            )),
+            retention: Some(Duration::from_secs(window_s)),
             ..ProjectorOptions::default()
         };
         let source = Box::new(ReaderSource(history.journal.reader()));
         let target = fixture.user_options(SEPARATE, "projection");
-        Projector::open(source, &target, &options, Default::default()).map(drop)
+        Projector::open(source, &target, &options, Default::default())
     };
-    open(12).unwrap();
-    let error = open(720).unwrap_err();
-    assert_eq!(error.code(), "PRJ-0004");
-    assert!(error.to_string().contains("max_locks_per_transaction"), "{error}");
+    let assert_refused = |error: Option<sql_projection::ProjectionError>| {
+        let error = error.expect("the partitions do not fit");
+        assert_eq!(error.code(), "PRJ-0004");
+        assert!(error.to_string().contains("max_locks_per_transaction"), "{error}");
+    };
+    let count_partitions = || {
+        let sql = "select count(*) from pg_inherits where inhparent = 'ledger.transfers'::regclass";
+        fixture.sql_in(SEPARATE, sql)
+    };
+    // Eight queries, each of which locks a partition and its seven indexes.
+    let capacity = fixture.sql(
+        "select current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int / 64",
+    );
+    let create_partitions = |last: &str| {
+        let sql = format!(
+            "select count(ledger.ensure_partition(4000000000000000000 + n * 10000000000)) from generate_series(1, {last}) n"
+        );
+        fixture.sql_in(SEPARATE, &sql);
+    };
+    create_partitions(&capacity);
+    let mut projector = open(86_400).unwrap();
+    assert_refused((0..30).find_map(|_| projector.step(5).err()));
+    drop(projector);
+    assert_eq!(count_partitions(), capacity);
+
+    create_partitions(&format!("{capacity} + 1"));
+    assert_refused(open(86_400).err());
+    // A shorter window must start, or nothing would drop the expired partitions.
+    assert!(open(120).is_ok());
 }
 
 #[test]

@@ -247,7 +247,7 @@ fn a_node_loads_issued_and_renewed_acme_certificates_without_dropping_connection
         fs::copy(path(from), public_dir.join(to)).unwrap();
     }
     let config = "[server]\ncertificate = \"public/certificates/localhost.crt\"\nkey = \"public/certificates/localhost.key\"\n\
-                  [tls]\nauthorities = \"authorities.pem\"\ncertificate = \"certificate.pem\"\nkey = \"key.pem\"\n";
+                  [tls]\nca_file = \"authorities.pem\"\ncertificate = \"certificate.pem\"\nkey = \"key.pem\"\n";
     fs::write(path("node.toml"), config).unwrap();
     let node = Node::start(directory.path());
     let acme = AcmeServer::start(&path("acme"));

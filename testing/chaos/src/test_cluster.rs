@@ -146,7 +146,7 @@ impl TestCluster {
         let balancers = topology
             .hosts_with(Role::Balancer)
             .map(|host| host_port(host, port));
-        let virtual_ip = topology.shared_address;
+        let virtual_ip = topology.virtual_ip;
         let virtual_ip = virtual_ip.map(|virtual_ip| SocketAddr::new(virtual_ip.address, port).to_string());
         balancers.chain(virtual_ip).collect()
     }

@@ -46,7 +46,7 @@ pub fn write_tls_config(directory: &Path, args: &BenchArgs, data_directory: &Pat
         .transpose()?
         .unwrap_or_default();
     let tls_table =
-        "[tls]\nauthorities = \"authorities.pem\"\ncertificate = \"certificate.pem\"\nkey = \"key.pem\"\n";
+        "[tls]\nca_file = \"authorities.pem\"\ncertificate = \"certificate.pem\"\nkey = \"key.pem\"\n";
     for (name, text) in [
         ("authorities.pem", ca_bundle),
         ("certificate.pem", certificate),

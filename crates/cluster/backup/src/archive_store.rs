@@ -71,7 +71,7 @@ impl StoreArgs {
             proxy: self.proxy.clone(),
             allow_tls12: self.allow_tls12,
             checksums: Some(!self.no_checksums),
-            authorities: self.store_ca_file.clone(),
+            ca_file: self.store_ca_file.clone(),
             bytes_per_second: self.bytes_per_second,
         }
     }

@@ -82,7 +82,7 @@ pub fn addresses(cluster: &LocalCluster) -> Vec<(String, &'static str, String)> 
         }
     }
     for site in topology.sites() {
-        let Some(virtual_ip) = site.shared_address else {
+        let Some(virtual_ip) = site.virtual_ip else {
             continue;
         };
         let owner = site.own_region().map_or("shared", |region| &region.name);

@@ -176,7 +176,7 @@ pub fn extend(directory: &Path, topology: &Topology) -> Result<(), ClusterError>
 pub fn holds_virtual_ip(directory: &Path, topology: &Topology, host: &Host) -> Option<bool> {
     let virtual_ip = topology
         .site_of(host)
-        .shared_address
+        .virtual_ip
         .filter(|_| host.has(Role::Balancer) && !topology.is_loopback())?;
     let namespace = namespace(directory, &host.name);
     let address = format!("{}/32", virtual_ip.address);

@@ -597,7 +597,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
         generation: None,
         limits: Limits::default(),
         network: None,
-        shared_address: None,
+        virtual_ip: None,
         link: None,
         dns: None,
         regions: Vec::new(),
@@ -639,7 +639,7 @@ fn new_topology(directory: &Path, mode: HostMode) -> Result<Topology, ClusterErr
     match mode {
         HostMode::Loopback => assign_free_loopback_addresses(&mut topology)?,
         HostMode::Netns => {
-            topology.shared_address = Some(VirtualIp {
+            topology.virtual_ip = Some(VirtualIp {
                 address: Ipv4Addr::new(a, b, c, 100).into(),
                 router: 71,
             });

@@ -58,11 +58,7 @@ pub(crate) fn cluster_problems(cluster: &LocalCluster, status: &Status) -> Vec<S
     if topology.nodes && status.writer.is_none() {
         problems.push("the ledger has no writer".to_owned());
     }
-    for site in topology
-        .sites()
-        .iter()
-        .filter(|site| site.shared_address.is_some())
-    {
+    for site in topology.sites().iter().filter(|site| site.virtual_ip.is_some()) {
         let hosts = status.hosts.iter().filter(|host| site.host(&host.name).is_ok());
         let count = hosts.filter(|host| host.holds_address == Some(true)).count();
         problems.extend((count != 1).then(|| format!("the virtual IP is held by {count} hosts")));

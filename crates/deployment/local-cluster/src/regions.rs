@@ -19,7 +19,7 @@ pub struct RegionLayout {
 
 /// Removes all balancers but the first. With two in each region, their health checks saturate a small machine.
 pub(crate) fn keep_one_balancer(topology: &mut Topology) {
-    topology.shared_address = None;
+    topology.virtual_ip = None;
     for host in topology.hosts.iter_mut().skip(1) {
         host.roles
             .retain(|role| !matches!(role, Role::Balancer | Role::Pooler));
@@ -51,7 +51,7 @@ pub(crate) fn extend(
         topology.regions.push(Region {
             name: "east".to_owned(),
             kind: RegionKind::Full,
-            virtual_ip: topology.shared_address.take(),
+            virtual_ip: topology.virtual_ip.take(),
             client_networks: Vec::new(),
             archive_endpoint: None,
             key_store: None,

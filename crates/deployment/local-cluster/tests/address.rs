@@ -87,13 +87,7 @@ impl Balancers {
     }
 
     fn virtual_ip_holders(&self) -> Vec<&'static str> {
-        let virtual_ip = self
-            .cluster
-            .topology()
-            .shared_address
-            .unwrap()
-            .address
-            .to_string();
+        let virtual_ip = self.cluster.topology().virtual_ip.unwrap().address.to_string();
         let holds = |host: &&str| {
             let namespace = local_cluster::namespace(self.cluster.directory(), &HostName((*host).to_owned()));
             let args = ["-n", &namespace, "-o", "address", "show", "to", &virtual_ip];

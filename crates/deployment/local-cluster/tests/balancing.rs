@@ -123,7 +123,7 @@ impl Balancer {
         let mut topology = support::three_hosts();
         topology.nodes = false;
         topology.projection = false;
-        topology.shared_address = None;
+        topology.virtual_ip = None;
         topology.balance.replicas = algorithm;
         topology.hosts.truncate(server_count.into());
         if server_count == 1 {

@@ -32,7 +32,7 @@ projection = true
 members = 7401
 balancer_readers = 7412
 
-[shared_address]
+[virtual_ip]
 address = "10.130.0.100"
 
 [network]

@@ -61,7 +61,7 @@ fn partitioned_primary_is_demoted_and_returns_as_a_replica() {
     assert!(can_connect(&running, a, b, ports.patroni));
 
     // The virtual IP keeps accepting connections when the balancer that holds it is lost.
-    let virtual_ip = topology.shared_address.unwrap().address;
+    let virtual_ip = topology.virtual_ip.unwrap().address;
     let accepts_connections = |_: &local_cluster::Status| {
         let address = (virtual_ip, ports.balancer_primary).into();
         std::net::TcpStream::connect_timeout(&address, std::time::Duration::from_millis(500)).is_ok()

@@ -87,7 +87,7 @@ fn a_slow_writer_keeps_its_connections_until_it_is_replaced() {
     let directory = directory.path();
     support::make_world_writable(directory);
     let mut topology = support::three_hosts();
-    topology.shared_address = None;
+    topology.virtual_ip = None;
     let mut nodes = Vec::new();
     for (number, host) in (1..).zip(&mut topology.hosts) {
         host.address = Ipv4Addr::new(a, b, c, number).into();

@@ -138,7 +138,7 @@ fn observe_shard(
     {
         problems.extend(standby_problems(&checker, host, &tls));
     }
-    for virtual_ip in topology.sites().iter().filter_map(|site| site.shared_address) {
+    for virtual_ip in topology.sites().iter().filter_map(|site| site.virtual_ip) {
         let address = SocketAddr::new(virtual_ip.address, topology.ports.balancer_api);
         if TcpStream::connect_timeout(&address, REQUEST_TIMEOUT).is_err() {
             problems.push(format!("the virtual IP {address} is not accepting connections"));

@@ -28,8 +28,8 @@ pub struct Archive {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sts_endpoint: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(alias = "ca_file")]
-    pub authorities: Option<PathBuf>,
+    #[serde(alias = "authorities")]
+    pub ca_file: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -46,8 +46,8 @@ pub struct Archive {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_other_ledgers: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(alias = "retention")]
-    pub keep: Option<RetentionPolicy>,
+    #[serde(alias = "keep")]
+    pub retention: Option<RetentionPolicy>,
     /// Default: one drill per day. A manually configured node runs none by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drill: Option<Drills>,
@@ -89,7 +89,7 @@ impl Archive {
             ("--role-arn", text(&self.role_arn)),
             ("--web-identity-token-file", path(&self.web_identity_token_file)),
             ("--sts-endpoint", text(&self.sts_endpoint)),
-            ("--store-ca-file", path(&self.authorities)),
+            ("--store-ca-file", path(&self.ca_file)),
             ("--proxy", text(&self.proxy)),
         ];
         let mut args = vec![OsString::from(&self.url)];
@@ -105,7 +105,7 @@ impl Archive {
         self.interval.is_some()
             || self.scrub_bytes_per_second.is_some()
             || self.allow_other_ledgers
-            || self.keep.is_some()
+            || self.retention.is_some()
             || self.drill.is_some()
             || self.prune_after.is_some()
             || self.second.is_some()

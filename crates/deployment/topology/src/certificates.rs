@@ -217,7 +217,7 @@ fn service_subject(topology: &Topology, host: &Host, identity: Identity) -> Subj
     };
     let mut names = names_of(host).to_vec();
     let virtual_ip = topology
-        .shared_address
+        .virtual_ip
         .map(|virtual_ip| SubjectAltName::from(virtual_ip.address));
     match identity.role() {
         pki::Role::Node | pki::Role::Postgres => {

@@ -15,8 +15,8 @@ const POSTGRES_CONNECTIONS: RangeInclusive<u32> = 100..=1_000;
 pub struct Limits {
     /// Concurrent connections. Applies only while more than half of the port's connections are in use.
     /// Default: 500.
-    #[serde(alias = "connections_under_load")]
-    pub connections_when_crowded: u32,
+    #[serde(alias = "connections_when_crowded")]
+    pub connections_under_load: u32,
     /// New connections per second; each HTTP/1.1 request needs one. Default: 20,000.
     pub connections_per_second: u32,
     /// Connections to the API ports of each load balancer. Default: 5,000.
@@ -30,7 +30,7 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            connections_when_crowded: 500,
+            connections_under_load: 500,
             connections_per_second: 20_000,
             api_connections: None,
             postgres_connections: None,
@@ -75,7 +75,7 @@ impl Limits {
             }
         }
         let fields = [
-            ("connections_under_load", self.connections_when_crowded),
+            ("connections_under_load", self.connections_under_load),
             ("connections_per_second", self.connections_per_second),
         ];
         match fields.iter().find(|(_, limit)| *limit == 0) {

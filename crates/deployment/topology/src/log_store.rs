@@ -19,8 +19,8 @@ pub struct LogStore {
     pub credentials_file: Option<PathBuf>,
     /// The CA bundle (PEM) that verifies the store's certificate. Default: the system trust store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(alias = "ca_file")]
-    pub authorities: Option<PathBuf>,
+    #[serde(alias = "authorities")]
+    pub ca_file: Option<PathBuf>,
     /// An HTTP proxy through which the store is reached: `http://host:port`. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<String>,
@@ -58,7 +58,7 @@ impl LogStore {
                 "must begin with https:// unless the store is on the same machine",
             );
         }
-        if is_plaintext && self.authorities.is_some() {
+        if is_plaintext && self.ca_file.is_some() {
             return reject(
                 "ca_file",
                 "applies only to https://, but the store's URL is http://",
@@ -66,7 +66,7 @@ impl LogStore {
         }
         let files = [
             ("credentials_file", &self.credentials_file),
-            ("ca_file", &self.authorities),
+            ("ca_file", &self.ca_file),
         ];
         for (name, file) in files {
             if let Some(file) = file {
@@ -103,7 +103,7 @@ mod tests {
             let error = check(&format!("to = \"{invalid}\"")).unwrap_err().to_string();
             assert!(error.contains("logs.to"), "{invalid}: {error}");
         }
-        let error = check("to = \"https://h:1\"\nauthorities = \"a.pem\"").unwrap_err();
+        let error = check("to = \"https://h:1\"\nca_file = \"a.pem\"").unwrap_err();
         assert!(error.to_string().contains("logs.ca_file"), "{error}");
         let with_proxy = |to: &str, proxy: &str| check(&format!("to = \"{to}\"\nproxy = \"{proxy}\""));
         assert!(with_proxy("https://localhost:9200", "http://[::1]:3128").is_ok());

@@ -12,14 +12,14 @@ use std::path::{Path, PathBuf};
 #[serde(deny_unknown_fields, default)]
 pub struct Monitor {
     /// Retention of raw samples, in days. Default: 30.
-    #[serde(alias = "retention_days")]
-    pub keep_days: u32,
+    #[serde(alias = "keep_days")]
+    pub retention_days: u32,
     /// Maximum disk space for raw samples, in GiB; the oldest are deleted first. Default: 8.
-    #[serde(alias = "retention_gb")]
-    pub keep_gb: u32,
+    #[serde(alias = "keep_gb")]
+    pub retention_gb: u32,
     /// Retention of hourly aggregates, in years. Default: 10.
-    #[serde(alias = "retention_years")]
-    pub keep_years: u32,
+    #[serde(alias = "keep_years")]
+    pub retention_years: u32,
     /// The base URL or path of `docs/runbooks`, for the links in alerts. Default: `docs/runbooks`.
     pub runbooks: String,
     /// The directory with the monitoring binaries, under their Debian names. Default: `/usr/bin`.
@@ -160,8 +160,8 @@ pub struct RemoteWrite {
     pub token_file: Option<PathBuf>,
     /// The CA bundle (PEM) that verifies the target's certificate. Default: the system trust store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(alias = "ca_file")]
-    pub authorities: Option<PathBuf>,
+    #[serde(alias = "authorities")]
+    pub ca_file: Option<PathBuf>,
 }
 
 impl Severity {
@@ -200,9 +200,9 @@ impl Monitor {
 impl Default for Monitor {
     fn default() -> Self {
         Self {
-            keep_days: 30,
-            keep_gb: 8,
-            keep_years: 10,
+            retention_days: 30,
+            retention_gb: 8,
+            retention_years: 10,
             runbooks: "docs/runbooks".to_owned(),
             programs: "/usr/bin".into(),
             prometheus: None,
@@ -308,9 +308,9 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
         return Err(TopologyError::field("monitor", "no host has the role monitor"));
     }
     let retention_limits = [
-        ("retention_days", monitor.keep_days, 3_650),
-        ("retention_gb", monitor.keep_gb, 65_536),
-        ("retention_years", monitor.keep_years, 100),
+        ("retention_days", monitor.retention_days, 3_650),
+        ("retention_gb", monitor.retention_gb, 65_536),
+        ("retention_years", monitor.retention_years, 100),
     ];
     for (name, count, max) in retention_limits {
         if !(1..=max).contains(&count) {
@@ -338,7 +338,7 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
         let field = |name: &str| format!("remote_write[{index}].{name}");
         check_url(&field("url"), &target.url)?;
         check_file(&field("token_file"), target.token_file.as_deref())?;
-        check_file(&field("ca_file"), target.authorities.as_deref())?;
+        check_file(&field("ca_file"), target.ca_file.as_deref())?;
     }
     Ok(())
 }

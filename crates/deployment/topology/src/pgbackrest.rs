@@ -20,8 +20,8 @@ pub struct PgBackRest {
     pub region: Option<String>,
     /// The CA bundle (PEM) that verifies the store's certificate. Default: the system trust store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(alias = "ca_file")]
-    pub authorities: Option<PathBuf>,
+    #[serde(alias = "authorities")]
+    pub ca_file: Option<PathBuf>,
     /// The number of full backups to retain, together with the WAL since the oldest one. Default: 2.
     #[serde(default = "PgBackRest::default_full_backups")]
     pub full_backups: u32,
@@ -64,7 +64,7 @@ impl PgBackRest {
                 let s3_settings = [
                     ("endpoint", self.endpoint.is_some()),
                     ("region", self.region.is_some()),
-                    ("ca_file", self.authorities.is_some()),
+                    ("ca_file", self.ca_file.is_some()),
                 ];
                 if let Some((name, _)) = s3_settings.iter().find(|(_, is_given)| *is_given) {
                     return reject(
@@ -98,8 +98,8 @@ impl PgBackRest {
         {
             return reject("region", "must contain only lower-case letters, digits and -");
         }
-        if let Some(authorities) = &self.authorities {
-            check_path("pgbackrest.ca_file", authorities)?;
+        if let Some(ca_file) = &self.ca_file {
+            check_path("pgbackrest.ca_file", ca_file)?;
         }
         match self.full_backups {
             0 => reject("full_backups", "must be at least 1"),

@@ -268,15 +268,18 @@ fn monitoring_spec(
     let (program, arguments, user) = match kind {
         ProcessKind::Prometheus => {
             let retention = [
-                format!("--storage.tsdb.retention.time={}d", monitor.keep_days),
-                format!("--storage.tsdb.retention.size={}GB", monitor.keep_gb),
+                format!("--storage.tsdb.retention.time={}d", monitor.retention_days),
+                format!("--storage.tsdb.retention.size={}GB", monitor.retention_gb),
                 "--enable-feature=exemplar-storage".to_owned(),
             ];
             let arguments = prometheus_flags(render::PROMETHEUS_FILE, ports.prometheus, &retention);
             ("prometheus", arguments, "prometheus")
         }
         ProcessKind::PrometheusHistory => {
-            let retention = [format!("--storage.tsdb.retention.time={}y", monitor.keep_years)];
+            let retention = [format!(
+                "--storage.tsdb.retention.time={}y",
+                monitor.retention_years
+            )];
             let arguments = prometheus_flags(render::HISTORY_FILE, ports.history, &retention);
             ("prometheus", arguments, "prometheus")
         }

@@ -173,7 +173,7 @@ impl Topology {
         let whole = self.whole();
         let mut site = Self {
             hosts: whole.hosts_in(&region.name).cloned().collect(),
-            shared_address: region.virtual_ip,
+            virtual_ip: region.virtual_ip,
             view: View::Site(Arc::new(whole.clone()), region.clone()),
             ..whole.clone()
         };
@@ -304,7 +304,7 @@ pub(crate) fn check(topology: &Topology) -> Result<(), TopologyError> {
             "must be true with regions, because the nodes carry out a failover",
         ),
         (
-            topology.shared_address.is_some(),
+            topology.virtual_ip.is_some(),
             "virtual_ip",
             "with regions, set it in each [[regions]] table instead",
         ),

@@ -159,7 +159,7 @@ impl Topology {
         };
         view.hosts.retain(|host| host.shard == shard);
         if shard > 0 {
-            (view.name, view.shared_address) = (format!("{}-{shard}", whole.name), None);
+            (view.name, view.virtual_ip) = (format!("{}-{shard}", whole.name), None);
         }
         if view.borrows_postgres() {
             // A second group of voters could depose a primary that shard 0's nodes still reach.

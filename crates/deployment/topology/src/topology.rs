@@ -83,8 +83,8 @@ pub struct Topology {
     pub programs: Programs,
     /// The balancers' virtual IP, managed by keepalived. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(alias = "virtual_ip")]
-    pub shared_address: Option<VirtualIp>,
+    #[serde(alias = "shared_address")]
+    pub virtual_ip: Option<VirtualIp>,
     /// The external addresses that may reach the cluster. Default: no firewall is rendered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<Network>,
@@ -748,7 +748,7 @@ impl Topology {
             (ProcessKind::Pgbouncer, host.has(Role::Pooler)),
             (
                 ProcessKind::Keepalived,
-                host.has(Role::Balancer) && self.shared_address.is_some(),
+                host.has(Role::Balancer) && self.virtual_ip.is_some(),
             ),
             (ProcessKind::Dns, host.has(Role::Balancer) && self.dns.is_some()),
             (ProcessKind::Node, host.has(Role::Node) && self.nodes),

@@ -12,7 +12,7 @@ fn every_node_gets_the_archive_and_drill_settings() {
         disk_bytes: 512 << 30,
     };
     let mut topology = three_hosts();
-    let archive = "url = \"file:///backup/ledger\"\nbytes_per_second = 1000000\n\n[keep]\ndaily = 14\n\n\
+    let archive = "url = \"file:///backup/ledger\"\nbytes_per_second = 1000000\n\n[retention]\ndaily = 14\n\n\
         [drill]\nevery = \"1d\"\nat = \"02:30\"\n";
     topology.archive = Some(toml::from_str(archive).unwrap());
     let reparsed: Topology = toml::from_str(&toml::to_string(&topology).unwrap()).unwrap();

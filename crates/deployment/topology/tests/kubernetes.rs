@@ -270,7 +270,7 @@ fn archive_that_pods_cannot_write_to_is_rejected() {
         ),
         (
             |it| {
-                it.archive.as_mut().unwrap().authorities = None;
+                it.archive.as_mut().unwrap().ca_file = None;
                 (
                     kubernetes_mut(it).archive_secret,
                     kubernetes_mut(it).archive_role_arn,

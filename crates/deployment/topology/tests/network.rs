@@ -81,7 +81,7 @@ fn hosts_that_a_firewall_cannot_distinguish_are_rejected() {
     let mut topology = three_hosts();
     topology.nodes = false;
     topology.projection = false;
-    topology.shared_address = None;
+    topology.virtual_ip = None;
     topology.hosts[1].roles = vec![topology::Role::Balancer];
     topology.hosts.truncate(2);
     topology.durability.mode = topology::DurabilityMode::Local;

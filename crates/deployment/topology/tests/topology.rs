@@ -116,7 +116,7 @@ fn each_invalid_field_is_named() {
         ("ports.pooler", |t| t.ports.pooler = 5432),
         ("ports.etcd_peer", |t| t.ports.etcd_peer = 80),
         ("virtual_ip.address", |t| {
-            t.shared_address.as_mut().unwrap().address = t.hosts[0].address.ip().unwrap();
+            t.virtual_ip.as_mut().unwrap().address = t.hosts[0].address.ip().unwrap();
         }),
         ("public_url", |t| {
             t.public_url = Some("http://localhost2".to_owned())
@@ -152,7 +152,7 @@ fn invalid_pgbackrest_settings_are_rejected_with_the_field() {
             it.endpoint = Some("https://127.0.0.1:9000".to_owned())
         }),
         ("region", |it| it.region = Some("a\nb".to_owned())),
-        ("ca_file", |it| it.authorities = Some("store.pem".into())),
+        ("ca_file", |it| it.ca_file = Some("store.pem".into())),
         ("full_backups", |it| it.full_backups = 0),
     ];
     for (field, change) in cases {
@@ -197,7 +197,7 @@ fn host_name_is_rejected_when_a_service_needs_an_ip_address() {
 fn virtual_ip_requires_balancer_ips_of_the_same_family() {
     let mut topology = support::with_host_name();
     topology.hosts[1].roles.push(Role::Balancer);
-    topology.shared_address = Some(VirtualIp {
+    topology.virtual_ip = Some(VirtualIp {
         address: Ipv4Addr::new(192, 0, 2, 100).into(),
         router: 71,
     });
@@ -208,7 +208,7 @@ fn virtual_ip_requires_balancer_ips_of_the_same_family() {
     );
     topology.hosts[0].address = Ipv4Addr::LOCALHOST.into();
     topology.check().unwrap();
-    topology.shared_address.as_mut().unwrap().address = Ipv6Addr::LOCALHOST.into();
+    topology.virtual_ip.as_mut().unwrap().address = Ipv6Addr::LOCALHOST.into();
     let error = topology.check().unwrap_err().to_string();
     assert!(
         error.starts_with("CLU-0003: virtual_ip.address:") && error.contains("IPv6"),
@@ -239,7 +239,7 @@ fn three_servers_allow_two_copies_but_not_zero() {
 #[test]
 fn single_server_requires_explicit_local_durability() {
     let mut topology = three_hosts();
-    topology.shared_address = None;
+    topology.virtual_ip = None;
     topology.hosts.truncate(1);
     assert!(
         topology
@@ -363,4 +363,32 @@ fn public_certificate_is_accepted_only_with_its_own_key() {
         error.starts_with("CLU-0011") && error.contains("key.pem"),
         "{error}"
     );
+}
+
+#[test]
+fn stored_key_names_are_read_and_documented_ones_are_written() {
+    let stored = "name = 'bank'
+hosts = []
+shared_address.address = '127.0.0.100'
+limits.connections_when_crowded = 7
+monitor = { keep_days = 1, keep_gb = 2, keep_years = 3 }
+archive = { url = 's3://bank', authorities = '/a.pem', keep.daily = 4 }
+logs = { to = 'https://localhost:9200', authorities = '/b.pem' }
+pgbackrest = { repository = 's3://bank', authorities = '/c.pem' }";
+    let topology: Topology = toml::from_str(stored).unwrap();
+    let written = toml::to_string(&topology).unwrap();
+    for expected in [
+        "[virtual_ip]",
+        "connections_under_load = 7",
+        "retention_days = 1",
+        "retention_gb = 2",
+        "retention_years = 3",
+        "[archive.retention]",
+        "ca_file = \"/a.pem\"",
+        "ca_file = \"/b.pem\"",
+        "ca_file = \"/c.pem\"",
+    ] {
+        assert!(written.contains(expected), "{expected}: {written}");
+    }
+    assert_eq!(toml::from_str::<Topology>(&written).unwrap(), topology);
 }

@@ -60,8 +60,8 @@ pub struct ArchiveLocation {
     pub checksums: Option<bool>,
     /// A PEM file with the CAs trusted for the store's certificate. Default: the system's trust store.
     #[serde(default, deserialize_with = "toml_file::path::deserialize_option")]
-    #[serde(alias = "ca_file")]
-    pub authorities: Option<PathBuf>,
+    #[serde(alias = "authorities")]
+    pub ca_file: Option<PathBuf>,
     /// The average upload limit, in bytes per second. Default: no limit.
     #[serde(default)]
     pub bytes_per_second: Option<NonZeroU64>,
@@ -198,7 +198,7 @@ impl ArchiveLocation {
         // The transport applies the proxy. An STS on loopback is reached without it.
         let outbound = Outbound {
             proxy: None,
-            ca_file: self.authorities.clone(),
+            ca_file: self.ca_file.clone(),
             allow_tls12: self.allow_tls12,
         };
         let tls = outbound.tls(!endpoint.to_ascii_lowercase().starts_with("http://"));

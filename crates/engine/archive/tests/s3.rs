@@ -21,7 +21,7 @@ fn prepare_files(directory: &Path, port: u16, bucket: &str) -> ArchiveLocation {
     ArchiveLocation {
         endpoint: Some(format!("https://127.0.0.1:{port}")),
         credentials_file: Some(directory.join("credentials")),
-        authorities: Some(directory.join("authorities.pem")),
+        ca_file: Some(directory.join("authorities.pem")),
         ..ArchiveLocation::from_url(&format!("s3://{bucket}/main"))
     }
 }

@@ -109,15 +109,15 @@ pub struct TargetConfig {
     #[serde(default)]
     automatic_rebuild: bool,
     /// The CA bundle that verifies these servers, instead of the one in `[tls]`.
-    #[serde(alias = "ca_file")]
-    authorities: Option<PathBuf>,
+    #[serde(alias = "authorities")]
+    ca_file: Option<PathBuf>,
     /// The name that the servers' certificates must have instead of the one in `hosts`. It may be their common name.
     server_name: Option<String>,
     /// The login with which `run` creates or migrates an outdated schema. Default: `run` fails on one.
     owner: Option<OwnerLogin>,
     /// The seconds that a partition spans, if `owner` creates the schema. Default: 30 days.
     partition_s: Option<NonZeroU64>,
-    /// TLS settings, derived from `authorities` or `[tls]`.
+    /// TLS settings, derived from `ca_file` or `[tls]`.
     #[serde(skip)]
     tls: Tls,
 }
@@ -167,13 +167,13 @@ impl ProjectionConfig {
     /// Loads the certificates and applies them to all outgoing connections.
     fn load_tls(&mut self, config_file: &Path) -> Result<()> {
         self.loaded_tls = TlsConfig::read(self.tls.as_mut(), None, config_file)?;
-        let target_tls = match &self.target.authorities {
-            Some(authorities) => {
+        let target_tls = match &self.target.ca_file {
+            Some(ca_file) => {
                 let paths = TlsPaths {
-                    authorities: Some(authorities.clone()),
+                    authorities: Some(ca_file.clone()),
                     ..TlsPaths::default()
                 };
-                Tls::On(Credentials::read(paths).context("target.authorities")?)
+                Tls::On(Credentials::read(paths).context("target.ca_file")?)
             }
             None => self.loaded_tls.outbound_tls(),
         };

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 pub struct TlsTable {
     /// The CA bundle used to verify both servers and clients.
     #[serde(deserialize_with = "toml_file::path::deserialize")]
-    #[serde(alias = "ca_file")]
-    pub authorities: PathBuf,
+    #[serde(alias = "authorities")]
+    pub ca_file: PathBuf,
     /// The process's own certificate, followed by any intermediate certificates.
     #[serde(deserialize_with = "toml_file::path::deserialize")]
     pub certificate: PathBuf,
@@ -32,7 +32,7 @@ impl TlsTable {
     /// table.
     pub fn resolve_paths(&mut self, file: &Path) {
         let Some(directory) = file.parent() else { return };
-        for path in [&mut self.authorities, &mut self.certificate, &mut self.key]
+        for path in [&mut self.ca_file, &mut self.certificate, &mut self.key]
             .into_iter()
             .chain(&mut self.revoked)
         {
@@ -44,7 +44,7 @@ impl TlsTable {
     #[must_use]
     pub fn paths(&self) -> TlsPaths {
         TlsPaths {
-            authorities: Some(self.authorities.clone()),
+            authorities: Some(self.ca_file.clone()),
             own: Some(KeyPairPaths {
                 certificate: self.certificate.clone(),
                 key: self.key.clone(),

@@ -7,7 +7,7 @@ use std::path::Path;
 use tempfile::TempDir;
 
 const TLS_CONFIG: &str =
-    "[tls]\nauthorities = \"authorities.pem\"\ncertificate = \"certificate.pem\"\nkey = \"key.pem\"\n";
+    "[tls]\nca_file = \"authorities.pem\"\ncertificate = \"certificate.pem\"\nkey = \"key.pem\"\n";
 
 struct TlsFixture {
     node: Node,

@@ -19,7 +19,7 @@ durability = {{ mode = "local" }}
 shanraq = "{program}"
 {programs}
 
-[shared_address]
+[virtual_ip]
 address = "192.0.2.100"
 
 [[hosts]]

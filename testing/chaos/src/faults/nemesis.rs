@@ -78,7 +78,7 @@ impl Nemesis {
                 (!has_projection).then(|| "this cluster has no SQL projection".to_owned())
             }
             Fault::VirtualIpHaproxyKill | Fault::VirtualIpHaproxyFreeze => {
-                let virtual_ip = self.local.topology().shared_address;
+                let virtual_ip = self.local.topology().virtual_ip;
                 virtual_ip
                     .is_none()
                     .then(|| "this cluster has no virtual IP".to_owned())

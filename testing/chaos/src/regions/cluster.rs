@@ -45,7 +45,7 @@ fn create(options: &Options) -> Result<TestCluster> {
     TestCluster::create(directory, program, prepare, |topology| {
         if options.add_region {
             // As in a cluster that starts with regions, there is one balancer.
-            topology.shared_address = None;
+            topology.virtual_ip = None;
             for host in topology.hosts.iter_mut().skip(1) {
                 host.roles.retain(|role| *role != Role::Balancer);
             }

@@ -129,7 +129,7 @@ pub(super) struct OwnAccountRule {
     /// An empty list allows all currencies.
     #[serde(default)]
     pub(super) currencies: Vec<String>,
-    /// Accepted for compatibility and ignored: every identifier may have one account per currency.
+    /// Stored mappings can have it. It is ignored, because every identifier may have one account per currency.
     #[serde(default, rename = "per_currency")]
     _per_currency: bool,
     /// Whether a payment opens a missing account instead of being rejected.

@@ -555,7 +555,7 @@ fn local_status(folder: &ClusterDirArgs, json: bool) -> Result<bool> {
     if status.sentinel_rests {
         println!("  a sentinel acted in the last 30 seconds; a failover now would wait for Patroni's ttl");
     }
-    if let (Some(virtual_ip), Some(holder)) = (cluster.topology().shared_address, &status.address_holder) {
+    if let (Some(virtual_ip), Some(holder)) = (cluster.topology().virtual_ip, &status.address_holder) {
         println!("virtual IP {} on {holder}", virtual_ip.address);
     }
     for host in &status.hosts {

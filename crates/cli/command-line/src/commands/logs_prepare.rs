@@ -58,7 +58,7 @@ pub(super) fn describe_retention(topology_file: &std::path::Path) -> Result<Stri
     let store = LogStore::open(&LogStoreArgs {
         to: logs.to,
         credentials_file: logs.credentials_file,
-        ca_file: logs.authorities,
+        ca_file: logs.ca_file,
         proxy: logs.proxy,
         allow_tls12: logs.allow_tls12,
     })?;

@@ -227,7 +227,7 @@ impl BaseBackupTask {
         if shared.node.controls().privacy().holds_everything() {
             return Ok(());
         }
-        match store.expire(ledger, shared.config.keep) {
+        match store.expire(ledger, shared.config.retention) {
             Ok(expired) => expired
                 .damage
                 .iter()

@@ -29,8 +29,8 @@ pub struct ArchiveConfig {
     pub allow_other_ledgers: bool,
     /// Retention policy for base backups.
     #[serde(default)]
-    #[serde(alias = "retention")]
-    pub keep: Retention,
+    #[serde(alias = "keep")]
+    pub retention: Retention,
     /// Schedule for restore drills. No drills run if unset.
     pub drill: Option<DrillPlan>,
     /// An independent archive that receives the same blocks and base backups.

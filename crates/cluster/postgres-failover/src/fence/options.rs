@@ -155,7 +155,7 @@ impl FenceOptions {
         };
         let mut parameters = format!(
             "sslmode={mode} sslrootcert={} sslcert={} sslkey={}",
-            quoted(&tls.authorities),
+            quoted(&tls.ca_file),
             quoted(&tls.certificate),
             quoted(&tls.key)
         );

@@ -28,7 +28,7 @@ impl Drop for KillOnDrop {
 
 fn two_monitors(directory: &Path, webhook: &TcpListener) -> Topology {
     let mut topology = support::three_hosts();
-    (topology.tls, topology.shared_address) = (Some(TlsMode::On), None);
+    (topology.tls, topology.virtual_ip) = (Some(TlsMode::On), None);
     let [.., high, low] = std::process::id().to_be_bytes();
     for (number, host) in (1..).zip(&mut topology.hosts) {
         host.address = Ipv4Addr::new(127, 20 + high % 50, low, number).into();

@@ -220,7 +220,7 @@ impl Job<'_> {
             self.record.addresses.insert(host.name.0.clone(), address);
             host.address = address.into();
         }
-        self.topology.shared_address = Some(api_address);
+        self.topology.virtual_ip = Some(api_address);
         Ok(self.topology.check()?)
     }
 

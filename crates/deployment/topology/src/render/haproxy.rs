@@ -398,7 +398,7 @@ pub(super) fn bind_lines(topology: &Topology, host: &Host, port: u16) -> String 
         "    bind {} tcp-ut {CLIENT_TCP_USER_TIMEOUT}\n",
         host_port(host, port)
     );
-    if let Some(virtual_ip) = &topology.shared_address {
+    if let Some(virtual_ip) = &topology.virtual_ip {
         let _ = writeln!(
             text,
             "    bind {} transparent tcp-ut {CLIENT_TCP_USER_TIMEOUT}",

@@ -43,7 +43,7 @@ fn address_rules(topology: &Topology, connections: usize) -> String {
 ",
         rate = limits.connections_per_second,
         crowded = connections / 2,
-        share = limits.connections_when_crowded,
+        share = limits.connections_under_load,
     )
 }
 

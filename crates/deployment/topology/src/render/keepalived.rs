@@ -17,7 +17,7 @@ use std::net::Ipv4Addr;
 /// makes the other announce the address again. The address has a host prefix (`/32` or `/128`). Otherwise the
 /// holder's outgoing connections would use it as their source, and PostgreSQL would reject them.
 pub fn config(topology: &Topology, host: &Host) -> Option<String> {
-    let virtual_ip = topology.shared_address.as_ref()?;
+    let virtual_ip = topology.virtual_ip.as_ref()?;
     let balancers: Vec<&Host> = topology.hosts_with(Role::Balancer).collect();
     let position = balancers.iter().position(|b| b.name == host.name)?;
     let mut peers = String::new();
@@ -135,7 +135,7 @@ mod tests {
     /// This topology would fail validation, but `::1` is the only IPv6 address that is safe to use in a test.
     const BALANCERS: &str = r#"
 name = "shanraq"
-shared_address = { address = "::1" }
+virtual_ip = { address = "::1" }
 
 [[hosts]]
 name = "h1"

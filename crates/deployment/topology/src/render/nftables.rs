@@ -254,7 +254,7 @@ table inet shanraq_firewall {{
 ",
         ports = comma_list(topology.all_ports()),
     );
-    if topology.shared_address.is_some() {
+    if topology.virtual_ip.is_some() {
         let others =
             other_host_addresses(topology, host, Some(Role::Balancer)).filter(|_| host.has(Role::Balancer));
         for (family, sources) in sources_by_family(others) {

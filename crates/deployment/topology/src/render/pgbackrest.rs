@@ -96,8 +96,8 @@ fn repository_settings(backup: &PgBackRest) -> String {
         ),
         None => writeln!(text, "repo1-s3-endpoint=s3.{region}.amazonaws.com"),
     };
-    if let Some(authorities) = &backup.authorities {
-        let _ = writeln!(text, "repo1-storage-ca-file={}", authorities.display());
+    if let Some(ca_file) = &backup.ca_file {
+        let _ = writeln!(text, "repo1-storage-ca-file={}", ca_file.display());
     }
     text
 }

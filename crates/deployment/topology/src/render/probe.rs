@@ -36,7 +36,7 @@ monitor = \"{monitor}\"
 /// The address that clients use: the virtual IP, or else a balancer, preferably the host's own.
 fn ledger_address(topology: &Topology, host: &Host) -> String {
     let port = topology.ports.balancer_api;
-    if let Some(virtual_ip) = topology.shared_address {
+    if let Some(virtual_ip) = topology.virtual_ip {
         return std::net::SocketAddr::new(virtual_ip.address, port).to_string();
     }
     match hosts_local_first(topology, host, Role::Balancer).next() {

@@ -87,7 +87,7 @@ password_file = \"{password}\"
     )
 }
 
-/// The body of `[target]`, which has the keys of `[projection_server]`.
+/// The body of `[target]`, which has the keys of `[projection_server]`, except for the name of the CA bundle.
 fn separate_target(topology: &Topology, server: &ProjectionServer, host: &Host) -> String {
     let mut server = match topology.is_pod(host) {
         true => super::kubernetes::projection_server::mounted(server),
@@ -100,5 +100,7 @@ fn separate_target(topology: &Topology, server: &ProjectionServer, host: &Host) 
         server.database += &format!("_{}", host.shard);
     }
     server.automatic_rebuild.get_or_insert(true);
-    optional_table("target", Some(&server)).replacen("\n[target]\n", "separate_server = true\n", 1)
+    optional_table("target", Some(&server))
+        .replacen("\nauthorities = ", "\nca_file = ", 1)
+        .replacen("\n[target]\n", "separate_server = true\n", 1)
 }

@@ -178,7 +178,7 @@ fn remote_write_section(target: &RemoteWrite) -> Value {
     if let Some(file) = &target.token_file {
         section["authorization"] = json!({ "credentials_file": file });
     }
-    if let Some(file) = &target.authorities {
+    if let Some(file) = &target.ca_file {
         section["tls_config"] = json!({ "ca_file": file });
     }
     section

@@ -119,7 +119,7 @@ fn deliver_command(topology: &Topology, host: &Host, store: &LogStore) -> String
     );
     let files = [
         ("credentials-file", &store.credentials_file),
-        ("ca-file", &store.authorities),
+        ("ca-file", &store.ca_file),
     ];
     for (name, file) in files {
         if let Some(file) = file {

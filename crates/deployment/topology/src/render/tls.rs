@@ -87,7 +87,7 @@ impl<'a> ServiceTls<'a> {
             ""
         };
         format!(
-            "\n[tls]\nauthorities = \"{}\"\ncertificate = \"{}\"\nkey = \"{}\"\nrevoked = \"{}\"\n{plain}",
+            "\n[tls]\nca_file = \"{}\"\ncertificate = \"{}\"\nkey = \"{}\"\nrevoked = \"{}\"\n{plain}",
             self.ca_bundle(),
             self.certificate(),
             self.key(),

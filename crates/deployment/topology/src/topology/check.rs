@@ -314,7 +314,7 @@ impl Topology {
     }
 
     fn check_virtual_ip(&self) -> Result<(), TopologyError> {
-        let Some(virtual_ip) = &self.shared_address else {
+        let Some(virtual_ip) = &self.virtual_ip else {
             return Ok(());
         };
         if self.kubernetes.is_none() && self.hosts_with(Role::Balancer).count() < 2 {

@@ -42,7 +42,7 @@ impl Topology {
                 "nodes identify the balancers by IP address",
             ),
             (
-                host.has(Role::Balancer) && self.shared_address.is_some(),
+                host.has(Role::Balancer) && self.virtual_ip.is_some(),
                 "keepalived accepts only IP addresses",
             ),
         ];
@@ -77,7 +77,7 @@ impl Topology {
     /// Chooses the address in the other hosts' family. If that is unknown and the name has both, chooses
     /// IPv4.
     fn choose_address(&self, host: &Host, resolved: &[IpAddr]) -> Result<IpAddr, String> {
-        let virtual_ip = self.shared_address.map(|virtual_ip| virtual_ip.address);
+        let virtual_ip = self.virtual_ip.map(|virtual_ip| virtual_ip.address);
         let reference_ip = self
             .hosts
             .iter()

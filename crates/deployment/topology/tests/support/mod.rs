@@ -16,7 +16,7 @@ projection = true
 [programs]
 patroni = "/var/lib/shanraq/tools/patroni/bin/patroni"
 
-[shared_address]
+[virtual_ip]
 address = "192.0.2.100"
 
 [[hosts]]
@@ -85,7 +85,7 @@ directories = { data = "/var/lib/shanraq/h3" }
 const PODS_TOML: &str = r#"
 name = "shanraq"
 projection = true
-shared_address = { address = "10.96.0.20" }
+virtual_ip = { address = "10.96.0.20" }
 ports = { members = 7401 }
 
 [programs]
@@ -202,7 +202,7 @@ pub fn pgbackrest() -> topology::PgBackRest {
         repository: "s3://bank-postgres/shanraq".to_owned(),
         endpoint: Some("https://localhost:9000".to_owned()),
         region: None,
-        authorities: Some("/etc/ssl/store.pem".into()),
+        ca_file: Some("/etc/ssl/store.pem".into()),
         full_backups: 2,
     }
 }
@@ -214,7 +214,7 @@ pub fn log_store() -> topology::LogStore {
         credentials_file: Some("/etc/shanraq/logs.credentials".into()),
         proxy: Some("http://localhost:3128".to_owned()),
         allow_tls12: true,
-        authorities: Some("/etc/ssl/store.pem".into()),
+        ca_file: Some("/etc/ssl/store.pem".into()),
     }
 }
 

@@ -111,7 +111,7 @@ fn a_session_is_renewed_with_the_current_token_when_it_expires() {
         role_arn: Some("archiver".to_owned()),
         web_identity_token_file: Some(directory.join("token")),
         sts_endpoint: Some(format!("https://{}", sts.address)),
-        authorities: paths.authorities,
+        ca_file: paths.authorities,
         allow_tls12: true,
         ..test_location(directory, format!("http://{}", server.address))
     };
@@ -143,7 +143,7 @@ fn tls_1_2_needs_its_setting_and_a_proxy_is_never_bypassed() {
     let server = StubServer::tls12(directory.path(), |_| String::new());
     let put_with = |allow_tls12, proxy: &StubServer| {
         let location = ArchiveLocation {
-            authorities: paths.authorities.clone(),
+            ca_file: paths.authorities.clone(),
             allow_tls12,
             proxy: Some(format!("http://{}", proxy.address)),
             ..test_location(directory.path(), format!("https://{}", server.address))

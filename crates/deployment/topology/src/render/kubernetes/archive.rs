@@ -29,7 +29,7 @@ pub fn for_role(topology: &Topology, kubernetes: &Kubernetes, role: Role) -> Opt
     let mounted = |file: &str, is_used: bool| is_used.then(|| Path::new(MOUNT_PATH).join(file));
     if let Some(second) = &mut archive.second {
         second.credentials_file = mounted(SECOND_CREDENTIALS_FILE, true);
-        second.authorities = mounted(SECOND_CA_BUNDLE_FILE, second.authorities.is_some());
+        second.ca_file = mounted(SECOND_CA_BUNDLE_FILE, second.ca_file.is_some());
         second.role_arn = None;
         second.web_identity_token_file = None;
     }
@@ -38,7 +38,7 @@ pub fn for_role(topology: &Topology, kubernetes: &Kubernetes, role: Role) -> Opt
         credentials_file: mounted(CREDENTIALS_FILE, role_arn.is_none()),
         web_identity_token_file: mounted(TOKEN_FILE, role_arn.is_some()),
         role_arn,
-        authorities: mounted(CA_BUNDLE_FILE, archive.authorities.is_some()),
+        ca_file: mounted(CA_BUNDLE_FILE, archive.ca_file.is_some()),
         ..archive
     })
 }

@@ -81,3 +81,20 @@ fn an_uncertain_cell_refuses_the_file_with_its_line_and_column() {
     }
     assert!(journal("").is_err() && chart("").is_err());
 }
+
+#[test]
+fn a_row_of_units_and_an_invisible_character_are_named() {
+    let units = read_journal(&format!("{HEADER},YYYY-MM-DD,,EUR,EUR\nJ,2026-11-30,1,5\n"));
+    let message = units.unwrap_err().to_string();
+    assert!(
+        message.contains("line 2") && message.contains("units"),
+        "{message}"
+    );
+    let message = read_chart("code,name,type\n1,Ca\u{7}sh,asset\n")
+        .unwrap_err()
+        .to_string();
+    assert!(
+        message.contains("name: ") && message.contains("U+0007"),
+        "{message}"
+    );
+}

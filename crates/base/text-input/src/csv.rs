@@ -6,4 +6,4 @@ mod records;
 mod table;
 
 pub use records::{ROW_BYTES_MAX, ROW_CELLS_MAX, Record, Records};
-pub use table::{Layout, PROBED_ROWS, Rows, Table};
+pub use table::{Layout, PROBED_ROWS, Rows, Table, UNITS_ROW};

@@ -133,6 +133,9 @@ impl Table {
                 record: &record,
                 line: record.line,
             };
+            if table.payments.is_empty() && record.lacks_digits() {
+                return Err(row.error(header.time, text_input::csv::UNITS_ROW));
+            }
             row.check_width()?;
             table.push(&row, options)?;
         }

@@ -33,6 +33,21 @@ fn a_title_with_the_word_name_is_not_taken_for_the_header() {
 }
 
 #[test]
+fn a_list_of_one_column_may_have_titles_that_cannot_be_names() {
+    let clean = "name\nVantrek, Orlo\nQuellmar Trading\n";
+    for titles in [
+        "Sanctions list\n",
+        "Fraud team\n\n",
+        "Blocked parties, Almaty\nAs of: 2026-11-30\n",
+    ] {
+        assert_eq!(read(&format!("{titles}{clean}")), read(clean), "{titles}");
+    }
+    let sorted = "Bram Heron\nName\nOrlo Vantrek\n";
+    let error = read_list_with_warnings(&[sorted.as_bytes()], None).err().unwrap();
+    assert!(error.to_string().contains("a title or a name"), "{error}");
+}
+
+#[test]
 fn identifiers_match_exactly_and_an_institution_includes_its_branches() {
     let list = "name,bic,account\nQuellmar,QUELDEFFXXX;BRAMGB2L123,0012-345\n,,DE89 3704 0044 0532 0130 00\n";
     let cases = [

@@ -20,6 +20,8 @@ use text_input::cells::{Convention, DateError, Moment, Number};
 /// What tools write for a gap in a series.
 const MISSING: [&str; 9] = ["", "-", "na", "n/a", "#n/a", "nan", "null", "none", "undefined"];
 
+const SERIAL_DATE: &str = "seems to have a spreadsheet's serial date; format the column as a date and time, and save the file again";
+
 /// The largest file that [`read_csv`] accepts, before and after decompression: 64 MiB.
 pub const MAX_CSV_BYTES: usize = 64 << 20;
 /// The most data rows that [`read_csv`] accepts.
@@ -91,6 +93,7 @@ pub fn read_csv(bytes: &[u8], options: &CsvOptions) -> Result<Vec<Sample>, Autos
         };
         let moment = parse_time(&row.time, order).map_err(|error| match error {
             DateError::Ambiguous => invalid("time", &row.time, &format!("{error}, or set the date order")),
+            _ if is_serial_date(&row.time) => invalid("time", &row.time, SERIAL_DATE),
             _ => invalid("time", &row.time, &error.to_string()),
         })?;
         let time = clock
@@ -119,6 +122,12 @@ fn convention<T: Copy + PartialEq + Display>(
 
 fn parse_time(cell: &str, order: Option<DateOrder>) -> Result<Moment, DateError> {
     Moment::from_number(cell).map_or_else(|| Moment::parse(cell, order), Ok)
+}
+
+/// Whether the text starts with a count of days since 1900, which has five digits.
+fn is_serial_date(text: &str) -> bool {
+    let text = text.trim_start_matches([' ', '"']);
+    text.bytes().take_while(u8::is_ascii_digit).count() == 5
 }
 
 fn split_exponent(cell: &str) -> (&str, &str) {

@@ -146,3 +146,19 @@ fn the_repeated_hour_of_a_clock_change_keeps_its_order_and_the_skipped_hour_is_r
         "ASC-0003"
     );
 }
+
+#[test]
+fn a_row_of_units_does_not_hide_the_header() {
+    assert_eq!(
+        read("time,errors,value\nUTC,count,req/s\n2027-03-21,2,7\n").unwrap(),
+        read("2027-03-21,7").unwrap()
+    );
+}
+
+#[test]
+fn a_serial_date_is_named() {
+    for text in ["t,v\n46467.5,1\n", "t;v\n2027-03-21;1\n46468,5;2\n"] {
+        let error = read(text).unwrap_err().to_string();
+        assert!(error.contains("serial date"), "{error}");
+    }
+}

@@ -211,7 +211,10 @@ fn open_table<'a>(bytes: &'a [u8], mapping: &Mapping) -> Result<Table<'a>, Payme
         columns,
         required_count: REQUIRED_COLUMN_COUNT,
     };
-    Table::from_bytes(bytes, mapping.csv_encoding()?, schema)
+    Table::from_bytes(bytes, mapping.csv_encoding()?, schema, |row| {
+        let currency = csv_reader::row_currency(row, mapping).and_then(|it| mapping.currency(&it));
+        currency.is_some_and(|it| map_account(mapping, row.get("account").unwrap_or(""), it).is_ok())
+    })
 }
 
 fn initial_label(account: AccountId, reference: &str, name: &str) -> Result<Option<InitialLabel>, RowError> {

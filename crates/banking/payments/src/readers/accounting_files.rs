@@ -98,7 +98,8 @@ fn open_table<'a>(
         columns,
         required_count: 3,
     };
-    Table::from_bytes(text.as_bytes(), None, schema)
+    // An invalid row refuses the whole file.
+    Table::from_bytes(text.as_bytes(), None, schema, |_| true)
 }
 
 fn for_each_row(
@@ -343,8 +344,14 @@ pub fn read_chart(text: &str) -> Result<Vec<ChartLine>, PaymentsError> {
                 .map(|_| code_in("opposite_code"))
                 .transpose()?,
         };
-        if !(1..=NAME_CHARS_MAX).contains(&line.name.chars().count()) || line.name.contains(char::is_control)
-        {
+        if let Some(control) = line.name.chars().find(|it| it.is_control()) {
+            let code = u32::from(control);
+            return Err(invalid(
+                "name",
+                &format!("has the invisible character U+{code:04X}; type the name again"),
+            ));
+        }
+        if !(1..=NAME_CHARS_MAX).contains(&line.name.chars().count()) {
             return Err(invalid(
                 "name",
                 &format!("must be a text of 1 to {NAME_CHARS_MAX} characters"),

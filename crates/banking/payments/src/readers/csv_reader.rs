@@ -21,7 +21,7 @@ use payment_model::{
     Payment, PaymentFile, PaymentsError, Progress, Reason, SourceFormat, StatedAccount, VisitedPayment,
     Visitor, WalkEvent,
 };
-use text_input::cells::{normalize_char, strip_text_quoting};
+use text_input::cells::{DecimalMark, normalize_char, strip_text_quoting};
 use text_input::{EncodingProblem, NamedEncoding, SpellingSample, TextReader};
 
 /// The number of leading [`CSV_COLUMNS`] that are required.
@@ -46,6 +46,8 @@ pub fn read_csv(
 pub(crate) struct CsvFile {
     source_file: VerifiedFile,
     mapping: Mapping,
+    /// Only the first walk looks for it, because that can take a pass over the whole file.
+    decimal_mark: Option<DecimalMark>,
 }
 
 impl CsvFile {
@@ -53,6 +55,7 @@ impl CsvFile {
         Self {
             source_file,
             mapping: mapping.clone(),
+            decimal_mark: None,
         }
     }
 
@@ -61,7 +64,11 @@ impl CsvFile {
         encoding: NamedEncoding,
         visitor: &mut Visitor<'_>,
     ) -> Result<Initiation, PaymentsError> {
-        let Self { source_file, mapping } = self;
+        let Self {
+            source_file,
+            mapping,
+            decimal_mark,
+        } = self;
         let mut initiation = Initiation {
             source: SourceFormat::Csv,
             message_id: format!("CSV-{}", &source_file.sha256_hex()[..24]),
@@ -78,8 +85,15 @@ impl CsvFile {
             required_count: REQUIRED_COLUMN_COUNT,
         };
         let layout = schema.detect_layout(&encoding.preview(&source_file.head))?;
-        let text = TextReader::new(source_file.reader()?, encoding);
-        let mark = Table::open(text, layout, schema)?.find_decimal_mark()?;
+        let mark = match *decimal_mark {
+            Some(mark) => mark,
+            None => {
+                let text = TextReader::new(source_file.reader()?, encoding);
+                Table::open(text, layout, schema)?
+                    .find_decimal_mark(|row| is_valid_but_for_amount(row, mapping))?
+            }
+        };
+        *decimal_mark = Some(mark);
         let text = TextReader::new(source_file.reader()?, encoding);
         let mut table = Table::open(text, layout, schema)?.with_decimal_mark(mark);
         let mut batches = BatchGrouper::default();
@@ -182,6 +196,20 @@ impl BatchGrouper {
         (self.batch_index, self.row_count) = (self.batch_index + 1, 0);
         visitor(WalkEvent::BatchEnd(self.batch_index - 1, &batch))
     }
+}
+
+fn is_valid_but_for_amount(row: &CsvRow<'_>, mapping: &Mapping) -> bool {
+    let (batch, payment) = (
+        parse_batch(row, mapping.csv_options()),
+        parse_payment(row, mapping),
+    );
+    batch.issues.is_empty()
+        && payment.issues.iter().all(|issue| issue.path == "amount")
+        && batch.debtor_account.account.is_some()
+        && payment.creditor_account.account.is_some()
+        && payment
+            .currency
+            .is_some_and(|code| mapping.currency(&code).is_some())
 }
 
 fn parse_batch(row: &CsvRow<'_>, options: &CsvOptions) -> Batch {

@@ -50,6 +50,10 @@ impl Record {
         (0..self.width()).map(move |column| self.cell(column))
     }
 
+    pub fn lacks_digits(&self) -> bool {
+        !self.cells().any(|cell| cell.contains(char::is_numeric))
+    }
+
     pub fn width(&self) -> usize {
         self.cells.len()
     }

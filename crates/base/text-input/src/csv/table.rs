@@ -14,6 +14,10 @@ pub const PROBED_ROWS: usize = 50;
 const HEADER_NAMES_MIN: usize = 3;
 const PROBED_CELLS: usize = 8;
 
+/// The message for a first row that has no digit where numbers are required.
+pub const UNITS_ROW: &str =
+    "the row below the header has no number, so it seems to hold units or hints; remove it";
+
 /// How a file is laid out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {

@@ -2,7 +2,19 @@
 
 use crate::error::ListError;
 pub(crate) use text_input::csv::Record as Row;
-use text_input::csv::{self, Records, Rows};
+use text_input::csv::{self, Layout, PROBED_ROWS, Records, Rows};
+
+/// Words that tell a title from a party's name.
+const TITLE_WORDS: [&str; 8] = [
+    "list",
+    "lists",
+    "sanctions",
+    "blacklist",
+    "blocklist",
+    "watchlist",
+    "parties",
+    "report",
+];
 
 /// Errors about one row.
 pub(crate) trait RowErrors {
@@ -37,6 +49,20 @@ pub(crate) fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Result<Row
     Records::new(text.as_bytes(), delimiter).map(|row| row.map_err(ListError::from))
 }
 
+/// In a file of one column, a row above the header may be a party, as after sorting, and must then not be skipped.
+fn require_titles(titles: &[Row], header: &Row) -> Result<(), ListError> {
+    let is_title_word = |word: &str| TITLE_WORDS.iter().any(|it| it.eq_ignore_ascii_case(word));
+    let is_title = |cell: &str| cell.contains([':', '=']) || cell.split([' ', '-', '_']).any(is_title_word);
+    let stands_apart = matches!(titles, [only] if only.line + 1 < header.line);
+    match titles.iter().find(|row| !row.cells().any(is_title)) {
+        Some(row) if !stands_apart => Err(row.damaged(&format!(
+            "this row could be a title or a name; remove it, or move it below the header on line {}",
+            header.line
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// A CSV file with a header.
 pub(crate) struct Table<'a> {
     pub text: &'a str,
@@ -48,7 +74,19 @@ pub(crate) struct Table<'a> {
 impl<'a> Table<'a> {
     /// The header is the row with the highest `score`, or else the first row.
     pub fn find(text: &'a str, score: impl Fn(&Row) -> usize) -> Result<Self, ListError> {
-        let csv::Table { titles, header, rows } = csv::Table::find(text, score)?;
+        let mut table = csv::Table::find(text, &score)?;
+        if score(&table.header) == 0 {
+            let mut probed = rows(text, b',').take(PROBED_ROWS).map_while(Result::ok);
+            if let Some(header) = probed.find(|row| row.width() == 1 && score(row) > 0) {
+                let layout = Layout {
+                    delimiter: b',',
+                    header_line: header.line,
+                };
+                table = csv::Table::open(text.as_bytes(), layout)?;
+                require_titles(&table.titles, &table.header)?;
+            }
+        }
+        let csv::Table { titles, header, rows } = table;
         Ok(Self {
             text,
             titles,

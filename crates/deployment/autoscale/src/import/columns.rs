@@ -1,6 +1,8 @@
 //! Finds the columns with the times and the values, in a file that need not have a header.
 
-use super::{CsvOptions, MAX_CSV_ROWS, Row, is_number, parse_time, quoted, row_error};
+use super::{
+    CsvOptions, MAX_CSV_ROWS, Row, SERIAL_DATE, is_number, is_serial_date, parse_time, quoted, row_error,
+};
 use crate::error::AutoscaleError;
 use text_input::TextError;
 use text_input::cells::{DateOrder, Moment};
@@ -23,9 +25,11 @@ pub(super) fn read_rows(text: &str, options: &CsvOptions) -> Result<Vec<Row>, Au
     // A mistyped row above the sample counts as data, so that it is refused rather than skipped.
     let last_title = titles.iter().rposition(|record| !is_dated(record.cell(found)));
     let early_rows = titles.split_off(last_title.map_or(0, |index| index + 1));
+    // A row of units may follow the row with the names.
     let header = titles
         .into_iter()
-        .rfind(|record| record.used_width() > 1 && as_time(record.cell(found)).is_none())
+        .filter(|record| record.used_width() > 1 && as_time(record.cell(found)).is_none())
+        .max_by_key(|record| names_value_column(record, options))
         .unwrap_or_default();
     // The table's own rows would take one that shares the sample's labels for a second header.
     let is_later = |record: &Record| {
@@ -89,6 +93,14 @@ pub(super) fn read_rows(text: &str, options: &CsvOptions) -> Result<Vec<Row>, Au
         });
     }
     Ok(read)
+}
+
+fn names_value_column(record: &Record, options: &CsvOptions) -> bool {
+    let is_name = |cell: &str| match &options.value_column {
+        Some(choice) => cell.to_lowercase() == choice.trim().to_lowercase(),
+        None => VALUE_NAMES.iter().any(|name| cell.eq_ignore_ascii_case(name)),
+    };
+    record.cells().any(is_name)
 }
 
 /// Rates a row by its time and its number. The first row that has both stands in for the header.
@@ -188,6 +200,9 @@ fn no_rows(text: &str) -> AutoscaleError {
             .starts_with(|c: char| c.is_ascii_digit())
     };
     match text.lines().zip(1..).find(is_data) {
+        Some((text, line)) if is_serial_date(text) => {
+            row_error(line, format!("{} {SERIAL_DATE}", quoted(text)))
+        }
         Some((text, line)) => row_error(line, format!("{} is not {expected}", quoted(text))),
         None => AutoscaleError::InvalidFile(format!("no row has {expected}")),
     }

@@ -7,7 +7,7 @@ use crate::readers::verified_file::HEAD_BYTES;
 use payment_model::mapping::CsvOptions;
 use payment_model::{Issue, LocatedError, PaymentsError, Reason};
 use text_input::cells::{Convention, DateOrder, DecimalMark, Number};
-use text_input::csv::{Layout, Record, Rows};
+use text_input::csv::{Layout, Record, Rows, UNITS_ROW};
 use text_input::{NamedEncoding, RowProblem, TextError, TextReader};
 
 const AMOUNT_COLUMNS: [&str; 3] = ["amount", "debit", "credit"];
@@ -34,6 +34,8 @@ pub(crate) struct Table<'a> {
     positions: Vec<(&'static str, usize)>,
     /// The rows above the header that have not been returned yet.
     title_rows: std::vec::IntoIter<Record>,
+    /// Whether no row below the header has been returned yet.
+    is_at_start: bool,
     delimiter: u8,
     amounts: AmountFormat,
     /// What the rows have shown. Each is `None` if the mapping decides.
@@ -67,18 +69,19 @@ pub(crate) struct CsvRow<'t> {
 }
 
 impl<'a> Table<'a> {
-    /// Opens a table that is held in memory, with the decimal mark that it shows.
+    /// Opens a table that is held in memory, with the decimal mark that [`Self::find_decimal_mark`] gives.
     pub(crate) fn from_bytes(
         bytes: &'a [u8],
         named: Option<NamedEncoding>,
         schema: Schema<'_>,
+        is_valid: impl Fn(&CsvRow<'_>) -> bool,
     ) -> Result<Self, PaymentsError> {
         let head = &bytes[..bytes.len().min(HEAD_BYTES)];
         reading::sniff_text(head, named)?;
         let encoding = NamedEncoding::choose(head, named)?;
         let layout = schema.detect_layout(&encoding.preview(head))?;
         let open = || Self::open(TextReader::new(bytes, encoding), layout, schema);
-        let mark = open()?.find_decimal_mark()?;
+        let mark = open()?.find_decimal_mark(is_valid)?;
         Ok(open()?.with_decimal_mark(mark))
     }
 
@@ -111,6 +114,7 @@ impl<'a> Table<'a> {
             positions: names.filter(|(name, _)| !name.is_empty()).collect(),
             columns,
             title_rows: titles.into_iter(),
+            is_at_start: true,
             delimiter: layout.delimiter,
             amounts: AmountFormat {
                 mark: options.decimal_mark.unwrap_or_default(),
@@ -123,16 +127,37 @@ impl<'a> Table<'a> {
 
     /// The mapping's decimal mark, or else that of the first amount that shows one, or else a point. It also applies to the
     /// rows above that amount, so the table must be opened again.
-    pub(super) fn find_decimal_mark(mut self) -> Result<DecimalMark, PaymentsError> {
-        while let Some(convention) = self.decimal_mark {
-            if let Some(mark) = convention.get() {
-                return Ok(mark);
+    ///
+    /// A row that is not `is_valid` apart from its amount never decides what an amount such as `1,250` pays.
+    pub(super) fn find_decimal_mark(
+        mut self,
+        is_valid: impl Fn(&CsvRow<'_>) -> bool,
+    ) -> Result<DecimalMark, PaymentsError> {
+        if self.decimal_mark.is_none() {
+            return Ok(self.amounts.mark);
+        }
+        let mut shown_by_invalid_row = None;
+        let (mut unclear, mut conflict) = (Convention::<DecimalMark>::default(), None);
+        while let Some(row) = self.next()? {
+            if row.is_title || row.error.is_some() {
+                continue;
             }
-            if self.next()?.is_none() {
-                break;
+            for column in AMOUNT_COLUMNS {
+                let Some(cell) = row.get(column) else { continue };
+                match DecimalMark::shown_by(cell) {
+                    Some(mark) if is_valid(&row) => return Ok(mark),
+                    Some(mark) => shown_by_invalid_row = Some(mark),
+                    None => {
+                        if let Err(reason) = unclear.observe(row.line, unclear_mark(cell)) {
+                            let text = format!("{cell:?} is ambiguous; read as three decimals, it {reason}");
+                            conflict.get_or_insert(csv_error(row.line, column, &text));
+                        }
+                    }
+                }
             }
         }
-        Ok(self.amounts.mark)
+        let mark = shown_by_invalid_row.filter(|_| unclear.get().is_none());
+        conflict.map_or(Ok(mark.unwrap_or_default()), Err)
     }
 
     pub(super) fn with_decimal_mark(mut self, mark: DecimalMark) -> Self {
@@ -159,9 +184,11 @@ impl<'a> Table<'a> {
         let error = if is_title {
             None
         } else {
-            self.stray_cell_error(&record)
+            self.units_error(&record)
+                .or_else(|| self.stray_cell_error(&record))
                 .or_else(|| self.split_amount_error(&record))
         };
+        self.is_at_start &= is_title;
         if !is_title && error.is_none() {
             self.check_conventions(&record)?;
         }
@@ -192,6 +219,16 @@ impl<'a> Table<'a> {
             observed.map_err(|reason| csv_error(record.line, name, &format!("{cell:?} {reason}")))?;
         }
         Ok(())
+    }
+
+    /// Reports a row directly below the header that has words for an amount, and no digit anywhere.
+    fn units_error(&self, record: &Record) -> Option<String> {
+        let is_amount_in_words = |&(name, index): &(&'static str, usize)| {
+            AMOUNT_COLUMNS.contains(&name) && !record.cell(index).is_empty()
+        };
+        let has_units =
+            self.is_at_start && record.lacks_digits() && self.positions.iter().any(is_amount_in_words);
+        has_units.then(|| UNITS_ROW.to_owned())
     }
 
     /// Reports an amount such as `1,250.00` that its comma has split, if the surplus cell at the row's end is empty.
@@ -240,13 +277,22 @@ impl<'a> Table<'a> {
 
 /// The point of `1.250` counts as decimal, so that no other row can change what such an amount pays.
 fn shown_mark(cell: &str) -> Option<DecimalMark> {
-    DecimalMark::shown_by(cell).or_else(|| {
-        let number = cell.trim_matches(|c: char| !c.is_numeric());
-        let number = number
-            .contains('.')
-            .then(|| Number::parse(number, DecimalMark::Point));
-        number?.is_ok().then_some(DecimalMark::Point)
-    })
+    DecimalMark::shown_by(cell).or_else(|| unclear_mark(cell).filter(|mark| *mark == DecimalMark::Point))
+}
+
+/// The separator of an amount such as `1,250` or `1.250`, which may also group thousands.
+fn unclear_mark(cell: &str) -> Option<DecimalMark> {
+    let number = cell.trim_matches(|c: char| !c.is_numeric());
+    if number.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    match Number::parse(number, DecimalMark::Point)
+        .ok()?
+        .unclear_separator?
+    {
+        '.' => Some(DecimalMark::Point),
+        _ => Some(DecimalMark::Comma),
+    }
 }
 
 impl Column {

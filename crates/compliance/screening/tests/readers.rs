@@ -145,8 +145,8 @@ fn a_named_encoding_shows_its_names_and_leaves_a_publishers_file_alone() {
         .encode("name\nJan Nowak\nŁukasz Wałęsa\n")
         .0;
     for (label, name) in [
-        ("windows-1250", "Łukasz Wałęsa"),
-        ("windows-1252", "£ukasz Wa³êsa"),
+        ("windows-1250", r#""Łukasz", "Wałęsa""#),
+        ("windows-1252", r#""£ukasz", "êsa""#),
     ] {
         let (_, warnings) = read_as(&own, label);
         assert!(

@@ -62,15 +62,12 @@ pub fn read_list_with_warnings(
     Ok((ofac_files.finish(&mut warnings)?, warnings))
 }
 
-/// Any code page decodes any file, so only a person can see that the wrong one was named.
 fn spelling_check(list: &List) -> Option<String> {
-    const NAMES_MAX: usize = 5;
-    let names = list.entries.iter().flat_map(|entry| &entry.names);
-    let affected = names.filter(|name| !name.text.is_ascii()).take(NAMES_MAX);
-    let shown = Vec::from_iter(affected.map(|name| quoted(&name.text))).join(", ");
-    (!shown.is_empty()).then(|| {
-        format!("if these names are misspelled, import the file again with another encoding: {shown}")
-    })
+    let mut sample = text_input::SpellingSample::default();
+    for name in list.entries.iter().flat_map(|entry| &entry.names) {
+        sample.add(&name.text);
+    }
+    sample.warning()
 }
 
 fn is_xml(text: &str) -> bool {

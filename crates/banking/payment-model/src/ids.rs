@@ -4,6 +4,7 @@
 
 use crate::AccountRef;
 use aws_lc_rs::digest::SHA256;
+pub use batch_hash::sha256_hex;
 use ledger::{AccountId, TransferId};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -167,11 +168,6 @@ pub fn file_reference(initiator: &str, message_id: &str) -> u64 {
     let mut head = [0; 8];
     head.copy_from_slice(&bytes[..8]);
     u64::from_be_bytes(head).max(1)
-}
-
-/// SHA-256 in hexadecimal.
-pub fn sha256_hex(bytes: &[u8]) -> String {
-    data_encoding::HEXLOWER.encode(aws_lc_rs::digest::digest(&SHA256, bytes).as_ref())
 }
 
 #[cfg(test)]

@@ -27,6 +27,11 @@ fn sha256(message: &Message<'_>) -> Digest {
     hash.as_ref().as_chunks().0[0]
 }
 
+/// The hash of one message, as `sha256sum` prints it.
+pub fn sha256_hex(bytes: &[u8]) -> String {
+    data_encoding::HEXLOWER.encode(&sha256(&[bytes, &[]]))
+}
+
 /// The hash of each message.
 #[must_use]
 pub fn sha256_each(messages: &[Message<'_>]) -> Vec<Digest> {

@@ -5,8 +5,9 @@
 //! kernel's table.
 
 use crate::Systemd;
-use crate::host_manager::{run_locally, sha256_hex};
+use crate::host_manager::run_locally;
 use crate::{ClusterError, HostManager, RemoteStatus};
+use batch_hash::sha256_hex;
 use serde::Serialize;
 use std::fmt;
 use topology::{Host, Topology};

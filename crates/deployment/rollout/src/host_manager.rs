@@ -6,7 +6,6 @@
 
 use crate::ClusterError;
 use crate::schema::psql;
-use data_encoding::HEXLOWER;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -398,11 +397,6 @@ fn quote_script(script: &str, args: &[String]) -> Result<String, ClusterError> {
 /// Joins words so that a shell reads them unchanged.
 pub(crate) fn shell_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<String, ClusterError> {
     shlex::try_join(words).map_err(|error| ClusterError::Refused(error.to_string()))
-}
-
-/// A digest as `sha256sum` prints it on a host.
-pub(crate) fn sha256_hex(bytes: &[u8]) -> String {
-    HEXLOWER.encode(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes).as_ref())
 }
 
 fn tls_mode_arg(tls: TlsMode) -> String {

@@ -13,15 +13,25 @@ pub(crate) fn poll_until<T>(
     timeout: Duration,
     mut attempt: impl FnMut() -> Result<Result<T, String>, ClusterError>,
 ) -> Result<T, ClusterError> {
+    retry(timeout, POLL_INTERVAL, || {
+        attempt().unwrap_or_else(|error| Err(error.to_string()))
+    })
+}
+
+fn retry<T>(
+    timeout: Duration,
+    interval: Duration,
+    mut attempt: impl FnMut() -> Result<T, String>,
+) -> Result<T, ClusterError> {
     let started = Instant::now();
     loop {
-        match attempt().unwrap_or_else(|error| Err(error.to_string())) {
+        match attempt() {
             Ok(found) => return Ok(found),
             Err(problems) if started.elapsed() > timeout => {
                 let seconds = timeout.as_secs();
                 return Err(ClusterError::Timeout { seconds, problems });
             }
-            Err(_) => std::thread::sleep(POLL_INTERVAL),
+            Err(_) => std::thread::sleep(interval),
         }
     }
 }
@@ -32,15 +42,7 @@ pub(crate) fn wait_until(
     problem: &str,
     condition: impl Fn() -> bool,
 ) -> Result<(), ClusterError> {
-    let started = Instant::now();
-    while !condition() {
-        if started.elapsed() > timeout {
-            return Err(ClusterError::Timeout {
-                seconds: timeout.as_secs(),
-                problems: problem.to_owned(),
-            });
-        }
-        std::thread::sleep(HEALTH_CHECK_INTERVAL);
-    }
-    Ok(())
+    retry(timeout, HEALTH_CHECK_INTERVAL, || {
+        condition().then_some(()).ok_or_else(|| problem.to_owned())
+    })
 }

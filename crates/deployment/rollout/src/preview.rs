@@ -2,11 +2,12 @@
 //! a host nor in the secrets directory.
 
 use crate::apply::{Rollout, lock_secrets_dir};
-use crate::host_manager::{run_locally, run_to_completion, sha256_hex};
+use crate::host_manager::{run_locally, run_to_completion};
 use crate::patroni_config::{self, Mode};
 use crate::remote_status::require_healthy;
 use crate::upgrade::binary_version;
 use crate::{ClusterError, FirewallState, HostManager, firewall, plan};
+use batch_hash::sha256_hex;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -60,7 +60,6 @@ pub struct MonitorPorts {
     /// Alertmanager. Default: 9093.
     pub alertmanager: u16,
     /// Alertmanager's cluster port (TCP and UDP), used if there are several monitors. Default: 9094.
-    #[serde(skip_serializing_if = "is_default_gossip")]
     pub gossip: u16,
     /// The exporter of host metrics. Default: 9100.
     pub host: u16,
@@ -72,11 +71,6 @@ pub struct MonitorPorts {
     pub probe: u16,
     /// The log reader, which serves a host's logs and the context of an alert. Default: 7482.
     pub logs: u16,
-}
-
-/// The default is not serialized, because earlier releases reject a file with this key.
-fn is_default_gossip(port: &u16) -> bool {
-    *port == MonitorPorts::default().gossip
 }
 
 /// An alert receiver: a webhook, email addresses or a PagerDuty service.

@@ -63,7 +63,7 @@ pub use external_postgres::ExternalDatabases;
 pub use firewall::{FirewallState, check_firewalls, install_firewall};
 pub use handover::{Handover, hand_over};
 pub use host_manager::{HostManager, Systemd, is_this_machine, ssh_command};
-pub use node_problems::node_problems;
+pub use node_problems::{NodeFindings, node_problems};
 pub use postgres_upgrade::{PostgresUpgrade, PostgresUpgradeGoal};
 pub use regions::{
     RegionObservation, observe_region, require_reachable, set_data_aside, start_data_services,

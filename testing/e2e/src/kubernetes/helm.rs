@@ -41,8 +41,6 @@ const NEXT_IMAGE: &str = "localhost/shanraq-postgres:next";
 const OLD_IMAGE: &str = "localhost/shanraq-postgres:old";
 /// The trial balance of the ledger in which the clients book.
 const TRIAL_BALANCE: &str = "/v1/ledgers/978/trial-balance";
-/// Most scenarios activate no new rules, upload no recovery bundle and name no key store.
-const EXPECTED_PROBLEMS: [&str; 3] = ["NOD-0055", "NOD-0058", "NOD-0060"];
 const SHORT_WATCH: &str = "--set=rollout.watchSeconds=3";
 /// The smallest cluster, of which two fit on the machine. Further values may follow after a comma.
 const SMALL: &str = "--set=rollout.watchSeconds=1,rollout.timeoutSeconds=240,etcd.cpuMillicores=50,etcd.memoryMi=256,\
@@ -268,15 +266,11 @@ impl Release<'_> {
         let output = command.arg(self.folder.join("cluster.toml")).output()?;
         let status: Value = serde_json::from_slice(&output.stdout)
             .with_context(|| format!("there is no status: {}", String::from_utf8_lossy(&output.stderr)))?;
-        for problem in status["problems"]
-            .as_array()
-            .context("the status is incomplete")?
-        {
-            let is_expected = EXPECTED_PROBLEMS
-                .iter()
-                .any(|code| problem.to_string().contains(code));
-            ensure!(is_expected, "the cluster is not healthy: {problem}");
-        }
+        ensure!(
+            status["healthy"] == true,
+            "the cluster is not healthy: {}",
+            status["problems"]
+        );
         Ok(status)
     }
 

@@ -470,13 +470,11 @@ fn cut(args: &CutArgs) -> Result<()> {
 }
 
 /// Asks in the background, so that the command waits for a lost host only once.
-fn spawn_problem_check(topology: Topology, secrets_dir: PathBuf) -> std::thread::JoinHandle<Vec<String>> {
-    std::thread::spawn(move || {
-        rollout::node_problems(&topology, &secrets_dir)
-            .iter()
-            .map(|(host, it)| format!("{host}: {it}"))
-            .collect()
-    })
+fn spawn_problem_check(
+    topology: Topology,
+    secrets_dir: PathBuf,
+) -> std::thread::JoinHandle<rollout::NodeFindings> {
+    std::thread::spawn(move || rollout::NodeFindings::new(&rollout::node_problems(&topology, &secrets_dir)))
 }
 
 fn remote_status(topology_file: &Path, json: bool) -> Result<bool> {
@@ -485,8 +483,10 @@ fn remote_status(topology_file: &Path, json: bool) -> Result<bool> {
     let problems = spawn_problem_check(topology.clone(), Secrets::directory_for(topology_file));
     let mut status = rollout::observe_remote(&topology, &Secrets::directory_for(topology_file))?;
     rollout::check_firewalls(&topology, &mut status);
-    status.problems.extend(problems.join().unwrap_or_default());
+    let findings = problems.join().unwrap_or_default();
+    status.problems.extend(findings.problems);
     status.healthy &= status.problems.is_empty();
+    status.warnings.extend(findings.warnings);
     status.warnings.extend(versions.join().unwrap_or_default());
     if json {
         println!("{}", serde_json::to_string(&status)?);
@@ -520,9 +520,10 @@ fn local_status(folder: &ClusterDirArgs, json: bool) -> Result<bool> {
     let versions = spawn_version_check(cluster.topology().clone(), cluster.secrets_dir());
     let problems = spawn_problem_check(cluster.topology().clone(), cluster.secrets_dir());
     let mut status = local_cluster::observe(&cluster)?;
-    status.problems.extend(problems.join().unwrap_or_default());
+    let findings = problems.join().unwrap_or_default();
+    status.problems.extend(findings.problems);
     status.healthy &= status.problems.is_empty();
-    let warnings = versions.join().unwrap_or_default();
+    let warnings = [findings.warnings, versions.join().unwrap_or_default()].concat();
     if json {
         let mut report = serde_json::to_value(&status)?;
         report["warnings"] = warnings.into();

@@ -126,6 +126,9 @@ enum Task {
         /// Start from this `shanraq` instead of building the last release.
         #[arg(long, value_name = "FILE")]
         old: Option<PathBuf>,
+        /// Only upgrade Shanraq, roll it back and upgrade it again, on Debian 12.
+        #[arg(long)]
+        shanraq_only: bool,
     },
     /// Fuzz every parser of untrusted input.
     Fuzz(campaigns::FuzzOptions),
@@ -190,9 +193,13 @@ fn main() -> ExitCode {
         Task::Ansible(options) => hosts::ansible::run(&options),
         Task::Recovery(options) => hosts::recovery::run(&options),
         Task::PostgresUpgrade(options) => hosts::postgres_upgrade::run(&options),
-        Task::DebianUpgrade { options, old } => old
+        Task::DebianUpgrade {
+            options,
+            old,
+            shanraq_only,
+        } => old
             .map_or_else(|| earlier_release::binary(earlier_release::LAST_RELEASE), Ok)
-            .and_then(|old| hosts::debian_upgrade::run(&options, &old)),
+            .and_then(|old| hosts::debian_upgrade::run(&options, &old, shanraq_only)),
         Task::Hosts(options) => hosts::run(&options),
         Task::Fuzz(options) => campaigns::fuzz(&options),
         Task::HostRegions(options) => hosts::regions::run(&options),

@@ -36,9 +36,12 @@ pub fn run(new_binary: &Path) {
     let topology = LoopbackTopology::reserve();
     let stores = public_directory();
     let webhook = Endpoint::listen();
-    let cluster = start_cluster(&topology, stores.path(), &webhook);
-    let anonymous = administrator(&topology, &cluster);
-    let mut bank = Environment::attach(anonymous.clone(), 2, webhook);
+    let mut cluster = start_cluster(&topology, stores.path(), &webhook);
+    // The earlier release's status takes the inactive rules that new nodes report for a fault.
+    cluster.operate_with(new_binary);
+    let admin = administrator(&topology, &cluster);
+    let anonymous = admin.without_key();
+    let mut bank = Environment::attach(admin, 2, webhook);
     enable_controls(&mut bank);
     let teller = bank.add_person("till", "teller");
     let auditor = bank.add_service_account("reviewer", "auditor");
@@ -152,7 +155,7 @@ struct Hosts<'a> {
 }
 
 impl Hosts<'_> {
-    /// Runs a `cluster` command of this binary, and waits until the binary finds no problem but the inactive rules.
+    /// Runs a `cluster` command of this binary, and waits until the binary finds the cluster healthy.
     fn operate(&self, binary: &Path, line: &str) {
         let command = |line: &str| {
             let mut command = tooling::binary::isolated(binary);
@@ -166,14 +169,8 @@ impl Hosts<'_> {
         let status = command(line).status().expect("the binary starts");
         assert!(status.success(), "`{} cluster {line}` failed", binary.display());
         wait_with_backoff(&format!("healthy after `{line}`"), || {
-            let output = command("status --json").output().expect("the binary starts");
-            let status: Value = serde_json::from_slice(&output.stdout).ok()?;
-            let is_expected = |problem: &Value| problem.to_string().contains("NOD-0055");
-            status["problems"]
-                .as_array()?
-                .iter()
-                .all(is_expected)
-                .then_some(())
+            let output = command("status").output().expect("the binary starts");
+            output.status.success().then_some(())
         });
     }
 

@@ -63,7 +63,7 @@ impl Update {
             self.old.run(&format!("kill {host}/{process}"))?;
         }
         std::thread::sleep(STEP_PAUSE);
-        self.old.wait_until_healthy(HEALTH_TIMEOUT).map(drop)
+        self.new.wait_until_healthy(HEALTH_TIMEOUT).map(drop)
     }
 }
 
@@ -140,7 +140,7 @@ pub async fn run(old_binary: &Path, new_binary: &Path, directory: &Path, seed: u
 /// that last step.
 fn upgrade_hosts(cluster: &Update) -> Result<Result<String>> {
     cluster.install_new_command_lines()?;
-    let status = cluster.old.wait_until_healthy(HEALTH_TIMEOUT)?;
+    let status = cluster.new.wait_until_healthy(HEALTH_TIMEOUT)?;
     let field = |name: &str| status[name].as_str().map(str::to_owned);
     let (writer, primary) = (field("writer"), field("primary"));
     let (writer, primary) = writer

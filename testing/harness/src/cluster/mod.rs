@@ -23,6 +23,8 @@ pub struct Cluster {
     topology_dir: PathBuf,
     supervisor: Option<Child>,
     address_lines: Vec<String>,
+    /// The binary that runs every command but `cluster up`.
+    operator_binary: PathBuf,
 }
 
 /// A temporary directory that the cluster's system users can enter. Its path is short enough for Unix sockets.
@@ -46,6 +48,7 @@ impl Cluster {
             hosts_dir,
             supervisor: None,
             address_lines: Vec::new(),
+            operator_binary: crate::binary::path().into(),
         };
         cluster.up(options);
         cluster
@@ -121,9 +124,14 @@ impl Cluster {
         fs::read_to_string(self.hosts_dir().join(PROGRESS_LOG)).unwrap_or_default()
     }
 
+    /// Runs later commands with another binary than the one that started the cluster, as during an upgrade.
+    pub fn operate_with(&mut self, binary: &Path) {
+        binary.clone_into(&mut self.operator_binary);
+    }
+
     /// Runs `shanraq cluster ACTION` on this cluster.
     pub fn run(&self, action: &str, arguments: &[&str]) -> Output {
-        shanraq()
+        crate::binary::isolated(&self.operator_binary)
             .args(["cluster", action, "--dir"])
             .arg(self.path())
             .args(arguments)

@@ -15,6 +15,9 @@ pub const AMOUNT_LIMIT: u64 = 10_000_000;
 /// The name on the sanctions list of [`Control::Screening`].
 pub const LISTED_NAME: &str = "Orlo Vantrek";
 
+/// The rules version of the first release that accepts `unlimited` in an approval rule.
+const UNLIMITED_RULES_VERSION: u64 = 11;
+
 /// The approval rules with this limit for ledger 1. Francs, dollars and euros, which files and journal entries pay, have none.
 #[must_use]
 pub fn approval_rules(amount_max: u64) -> Value {
@@ -124,7 +127,16 @@ impl Control {
                     environment.approvers.push(client);
                     environment.approver_logins.push(login);
                 }
-                admin.call("PUT", "/v1/approval-rules", &approval_rules(APPROVAL_THRESHOLD));
+                let mut rules = approval_rules(APPROVAL_THRESHOLD);
+                // The upgrade test starts with the previous release, in which a ledger without a rule is unlimited.
+                if admin.get("/status")["rules_known"]
+                    .as_u64()
+                    .is_some_and(|it| it < UNLIMITED_RULES_VERSION)
+                {
+                    let list = rules["rules"].as_array_mut().expect("the rules are a list");
+                    list.retain(|rule| rule["unlimited"] != true);
+                }
+                admin.call("PUT", "/v1/approval-rules", &rules);
             }
         }
     }

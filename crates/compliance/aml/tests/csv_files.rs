@@ -111,6 +111,12 @@ fn amounts_are_converted_to_minor_units_exactly() {
 }
 
 #[test]
+fn a_row_of_units_is_named() {
+    let error = read(format!("{HEADER},,EUR,UTC\nx,y,1,1\n")).unwrap_err();
+    assert!(error.to_string().contains("units"), "{error}");
+}
+
+#[test]
 fn a_bad_row_is_named_by_line_and_column() {
     let cases = [
         (",b,1,1", "payer"),

@@ -84,7 +84,7 @@ pub fn configuration<'a>(
         leader_last(hosts, |(host, _)| kind == Node && observed.is_writer(host)).into_iter()
     };
     let stages = rollout_order(topology.tls.unwrap_or(TlsMode::Off));
-    stages.iter().flat_map(move |&(kind, selection)| {
+    stages.into_iter().flat_map(move |(kind, selection)| {
         let (skipped, taken) = match selection {
             HostSelection::All => (0, usize::MAX),
             HostSelection::First => (0, 1),

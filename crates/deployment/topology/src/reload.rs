@@ -175,24 +175,6 @@ const ORDER_TO_BOTH: &[(ProcessKind, HostSelection)] = &[
     (Haproxy, HostSelection::All),
     (Etcd, HostSelection::All),
     (Patroni, HostSelection::All),
-    (GlobalEtcd, HostSelection::All),
-    (Node, HostSelection::All),
-    (Projection, HostSelection::All),
-    (Pgbouncer, HostSelection::All),
-    (Keepalived, HostSelection::All),
-    (Dns, HostSelection::All),
-    (LinkCap, HostSelection::All),
-    (EtcdSnapshots, HostSelection::All),
-    (Maintenance, HostSelection::All),
-    (NodeExporter, HostSelection::All),
-    (LogReader, HostSelection::All),
-    (PostgresExporter, HostSelection::All),
-    (PgbouncerExporter, HostSelection::All),
-    (Probe, HostSelection::All),
-    (Alertmanager, HostSelection::All),
-    (PrometheusHistory, HostSelection::All),
-    (Prometheus, HostSelection::All),
-    (Shipper, HostSelection::All),
 ];
 
 /// The order for moving to `on`: clients change after their servers. Patroni connects to etcd with a single
@@ -204,6 +186,10 @@ const ORDER_TO_TLS: &[(ProcessKind, HostSelection)] = &[
     (Patroni, HostSelection::All),
     (Etcd, HostSelection::Others),
     (Haproxy, HostSelection::All),
+];
+
+/// The services that follow in either order.
+const REMAINING_ORDER: &[(ProcessKind, HostSelection)] = &[
     (GlobalEtcd, HostSelection::All),
     (Node, HostSelection::All),
     (Projection, HostSelection::All),
@@ -225,11 +211,12 @@ const ORDER_TO_TLS: &[(ProcessKind, HostSelection)] = &[
 ];
 
 /// The order in which services pick up changes, chosen so that they can reach each other throughout.
-pub fn rollout_order(mode: TlsMode) -> &'static [(ProcessKind, HostSelection)] {
-    match mode {
+pub fn rollout_order(mode: TlsMode) -> Vec<(ProcessKind, HostSelection)> {
+    let first = match mode {
         TlsMode::Off | TlsMode::Both => ORDER_TO_BOTH,
         TlsMode::On => ORDER_TO_TLS,
-    }
+    };
+    [first, REMAINING_ORDER].concat()
 }
 
 #[cfg(test)]

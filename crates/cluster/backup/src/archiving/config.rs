@@ -86,3 +86,19 @@ fn upload_interval<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duratio
         D::Error::custom("archive.interval must be a duration from \"10ms\" to \"1h\", such as \"5s\"")
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_key_names_of_rendered_files_and_of_the_manual_are_both_read() {
+        for (ca_file, retention) in [("authorities", "keep"), ("ca_file", "retention")] {
+            let table =
+                serde_json::json!({ "url": "s3://bank", ca_file: "/ca.pem", retention: { "daily": 4 } });
+            let config: ArchiveConfig = serde_json::from_value(table).unwrap();
+            assert_eq!(config.place.ca_file, Some("/ca.pem".into()));
+            assert_eq!(config.retention.daily, 4);
+        }
+    }
+}

@@ -324,10 +324,19 @@ async fn query_transfers(
 ) -> RestResult<TransferPage> {
     let body = input.read(&state, &call).await?;
     let filter = requests::parse_filter(&body.bytes, Kind::Transfers)?;
+    transfer_page(&state, &call, None, filter).await
+}
+
+async fn transfer_page(
+    state: &ApiState,
+    call: &Call,
+    account_filter: Option<AccountEntryFilter>,
+    filter: history::Filter,
+) -> RestResult<TransferPage> {
     let page = state
         .gateway
         .reads
-        .query_transfers(call.auth_request(), None, filter)
+        .query_transfers(call.auth_request(), account_filter, filter)
         .await?;
     let page = state
         .gateway
@@ -369,17 +378,7 @@ async fn account_transfers(state: ApiState, call: Call, input: Input) -> RestRes
         debits,
         credits,
     });
-    let page = state
-        .gateway
-        .reads
-        .query_transfers(call.auth_request(), account_filter, filter)
-        .await?;
-    let page = state
-        .gateway
-        .reads
-        .with_payment_facts(call.auth_request(), page)
-        .await?;
-    large_response(move || views::transfer_page(page)).await
+    transfer_page(&state, &call, account_filter, filter).await
 }
 
 async fn account_balance(state: ApiState, call: Call, input: Input) -> RestResult<Balance> {

@@ -129,9 +129,6 @@ pub struct UpdateOptions {
     /// Upgrade from this `shanraq` instead of a commit's.
     #[arg(long, value_name = "FILE", value_parser = binary::parse_path, conflicts_with = "from")]
     pub old: Option<PathBuf>,
-    /// Skip the second cluster, with TLS and every control on, which needs release 0.4.0 or later.
-    #[arg(long)]
-    pub plain_only: bool,
     /// Seed for the load. Default: random, and printed.
     #[arg(long)]
     pub seed: Option<u64>,
@@ -154,7 +151,6 @@ pub fn update(options: &UpdateOptions) -> Result<()> {
     let new = binary::candidate()?;
     let mut command = Command::new(binary::build_debug("checks")?);
     command.arg("update").arg("--old").arg(old).arg("--new").arg(new);
-    command.args(options.plain_only.then_some("--plain-only"));
     if let Some(seed) = options.seed {
         command.arg("--seed").arg(seed.to_string());
     }

@@ -6,9 +6,6 @@
 
 use crate::{AccountId, Amount, EncryptedMetadata, EventMetadata, LedgerId, Transfer, TransferId};
 
-/// The rules version from which transfers may have these headers.
-pub const HEADERS_SINCE: u32 = 9;
-
 const TRANSACTION_MARKER: &[u8] = b"\xff\xff\xff\xfftxid";
 const REFERENCE_MARKER: &[u8] = b"\xff\xff\xff\xffrefh";
 const PARTY_CHANGE_MARKER: &[u8] = b"\xff\xff\xff\xffprty";

@@ -63,15 +63,16 @@ pub use state::*;
 pub use transaction::*;
 pub use types::*;
 
-/// The rules version that a new ledger starts with.
+/// The rules version of an empty state, before its first block is applied.
 pub const RULES_VERSION_FIRST: u32 = 1;
 
 /// The latest rules version. Every block records the active version, so old blocks replay under the old
 /// rules.
 pub const RULES_VERSION: u32 = 11;
 
-/// The rules version that adds scheduled transfers and records why an id failed.
-pub const SCHEDULED_SINCE: u32 = 2;
+/// The oldest rules version under which a writer serves: the newest one of the previous release. Only code that replays or
+/// verifies stored data may test for a version up to this one.
+pub const RULES_FLOOR: u32 = 10;
 
 /// The rules version that adds access control entries. It does not change the ledger's own rules.
 pub const ACCESS_SINCE: u32 = 3;

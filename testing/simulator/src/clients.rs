@@ -13,6 +13,7 @@ use node::{Clock, PendingReply, Reply, Request, RequestBody, SubmitError};
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt};
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::oneshot::{self, Receiver};
@@ -118,7 +119,8 @@ impl Clients {
                 command.body
             }
         };
-        if !context.oracle.model.supports_scheduling && context.random.random_range(0..60) == 0 {
+        let rules_version = context.node.shared.rules_version.load(Ordering::Relaxed);
+        if rules_version < ledger::RULES_VERSION && context.random.random_range(0..60) == 0 {
             drop(context.node.shared.inbox.submit(activation_request()));
         }
         if let Some(request) = context.oracle.control_request() {
@@ -401,7 +403,7 @@ fn received_response<T>(
 }
 
 /// A request that activates the latest rules. No client waits for its reply.
-pub fn activation_request() -> Request {
+fn activation_request() -> Request {
     Request {
         actor: ActorId(0),
         body: RequestBody::ActivateRules(ledger::RULES_VERSION),

@@ -91,18 +91,19 @@ pub struct Oracle {
 impl Oracle {
     /// Creates the oracle of an empty ledger. With a seed, it also draws changes to limits, freezes and periods.
     pub fn new(controls_seed: Option<u64>) -> Self {
-        Self {
+        let mut oracle = Self {
             control_changes: controls_seed.map(ControlGenerator::new),
             ..Self::default()
-        }
+        };
+        oracle.model.supports_scheduling = true;
+        oracle.model.keeps_acceptance_order = true;
+        oracle.model.controls.counts_payments = true;
+        oracle
     }
 
     /// Sometimes returns a request that changes a limit, a freeze or a period. No client waits for its reply.
     pub fn control_request(&mut self) -> Option<node::Request> {
-        let changes = self
-            .control_changes
-            .as_mut()
-            .filter(|_| self.model.supports_scheduling)?;
+        let changes = self.control_changes.as_mut()?;
         let command = controls_state::Command::new(0, changes.next_change(&self.model)?);
         Some(node::Request {
             actor: ledger::ActorId(0),
@@ -161,9 +162,10 @@ impl Oracle {
             block.previous_hash.0 == self.block_summary(self.head()).hash,
             "block {height} does not link to the previous block"
         );
-        self.model.supports_scheduling = block.rules_version >= 2;
-        self.model.keeps_acceptance_order = block.rules_version >= 4;
-        self.model.controls.counts_payments = block.rules_version >= 9;
+        ensure!(
+            block.rules_version >= ledger::RULES_FLOOR,
+            "block {height} was written under rules below the floor"
+        );
         let mut command_index = self.head_index();
         for (index, entry) in block.entries.iter().enumerate() {
             self.check_sender(height, index, entry)?;

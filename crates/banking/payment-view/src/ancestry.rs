@@ -2,7 +2,6 @@
 
 use boxed_async::boxed;
 use futures::future::try_join_all;
-use ledger::envelope::HEADERS_SINCE;
 use ledger::{EVENTS_PER_REQUEST_MAX, RowKind, RowNumber, Transfer, TransferFlags, TransferId};
 use node::{Node, ReadError, Relations, ShardId, TransferView};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -126,7 +125,7 @@ impl Ancestry {
         Ok(all)
     }
 
-    /// The complete ancestry of rows, for a control. A shard that has not been updated yet reports no first legs.
+    /// The complete ancestry of rows, for a control.
     ///
     /// # Errors
     /// [`ReadError`].
@@ -148,15 +147,7 @@ impl Ancestry {
                 .filter(|it| !it.is_expiry)
                 .map(|it| (it.number, it.transfer))
                 .collect();
-            let (mut relations, is_complete) = read_or_fall_back(
-                node.rules_version(),
-                || node.relations(applied.clone()),
-                refund_relations(node, &applied),
-            )
-            .await?;
-            if !is_complete {
-                ancestry.unreached.extend(members.iter().map(Member::known_id));
-            }
+            let mut relations = node.relations(applied).await?;
             // A renewal directly follows the resolution of the previous hold, but inherits nothing from that chain.
             let may_renew = |it: &&Member| {
                 it.is_in_transaction && !it.is_expiry && it.transfer.flags.contains(TransferFlags::PENDING)
@@ -242,10 +233,7 @@ impl Ancestry {
                     self.pairings
                         .extend(members.map(|(id, _)| (*id, Pairing::Pooled)));
                 }
-                // During a rolling update, a shard that does not know the call appears unavailable.
-                Err(ReadError::ShardUnavailable(_))
-                    if may_skip || node.rules_version() < ledger::PARTIES_SINCE =>
-                {
+                Err(ReadError::ShardUnavailable(_)) if may_skip => {
                     self.pairings
                         .extend(roots.into_keys().map(|id| (id, Pairing::Unknown)));
                 }
@@ -348,69 +336,4 @@ impl Ancestry {
 
 fn has_own_text(view: &TransferView) -> bool {
     view.metadata.is_some() || view.withheld.is_some()
-}
-
-/// The relations that a shard of an earlier release can report.
-async fn refund_relations(node: &Node, rows: &[(RowNumber, Transfer)]) -> Result<Vec<Relations>, ReadError> {
-    // The first id selects the shard.
-    let ids = rows
-        .iter()
-        .flat_map(|(_, it)| [it.id, TransferId(it.user_data_128)])
-        .collect();
-    let records = node.refund_records(ids).await?;
-    let relations = rows.iter().map(|(_, it)| Relations {
-        id: it.id,
-        refund_of: records.original_of(it),
-        first_leg: None,
-    });
-    Ok(relations.collect())
-}
-
-/// During a rolling update, a shard that does not know a call appears unavailable. Also returns whether `read` succeeded.
-async fn read_or_fall_back<T, F: Future<Output = Result<T, ReadError>>>(
-    rules_version: u32,
-    read: impl Fn() -> F,
-    fallback: impl Future<Output = Result<T, ReadError>>,
-) -> Result<(T, bool), ReadError> {
-    match read().await {
-        Err(ReadError::ShardUnavailable(_)) if rules_version < HEADERS_SINCE => {}
-        result => return Ok((result?, true)),
-    }
-    let partial = fallback.await?;
-    // The shard answers now, so the first failure may have been a short outage.
-    match read().await {
-        Err(ReadError::ShardUnavailable(_)) => Ok((partial, false)),
-        result => Ok((result?, true)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use futures::FutureExt;
-    use std::cell::Cell;
-    use std::future::ready;
-
-    #[test]
-    fn only_a_reachable_shard_under_earlier_rules_may_answer_in_part() {
-        let answer = |is_up: bool| {
-            ready(
-                is_up
-                    .then_some(())
-                    .ok_or(ReadError::ShardUnavailable(ShardId::FIRST)),
-            )
-        };
-        for (rules, failures, is_reachable, is_complete) in [
-            (8, 0, true, Some(true)),
-            (8, 1, true, Some(true)),
-            (8, 2, true, Some(false)),
-            (8, 2, false, None),
-            (9, 2, true, None),
-        ] {
-            let calls = Cell::new(0);
-            let read = || answer(calls.replace(calls.get() + 1) >= failures);
-            let result = read_or_fall_back(rules, read, answer(is_reachable)).now_or_never();
-            assert_eq!(result.unwrap().ok().map(|it| it.1), is_complete);
-        }
-    }
 }

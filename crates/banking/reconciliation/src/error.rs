@@ -175,11 +175,6 @@ pub enum ReconcileError {
     /// An explanation exceeds the opening difference, or has the other sign.
     #[error("RCN-0014: `amount` must be a part of the opening difference, which is {0}")]
     InvalidOpening(String),
-    /// Nodes of an earlier release could not read the change.
-    #[error(
-        "RCN-0015: very large imports, corrected statements, notifications, manual groups, undoing a match and explaining an opening difference need rules version 9, and corrected notifications version 10; activate it first"
-    )]
-    RulesTooOld,
     /// An import would leave more open breaks than a book may have.
     #[error(
         "RCN-0016: the import would leave {count} open breaks, but the limit is {max}; check the account and the direction with a dry run"
@@ -218,7 +213,6 @@ impl ReconcileError {
             Self::InvalidNote => "RCN-0012",
             Self::UnknownMatch(_) => "RCN-0013",
             Self::InvalidOpening(_) => "RCN-0014",
-            Self::RulesTooOld => "RCN-0015",
             Self::TooManyBreaks { .. } => "RCN-0016",
             Self::Stopped(_) => "RCN-0018",
             Self::BooksTooLarge { .. } => "RCN-0019",

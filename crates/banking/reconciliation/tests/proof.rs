@@ -184,7 +184,6 @@ fn a_match_stored_without_amounts_is_proven_and_stays_undone() {
     let stored = serde_json::to_string(&plan.record).unwrap();
     let mut record: Record =
         serde_json::from_str(&stored.replace("amounts", "x").replace("bounds", "y")).unwrap();
-    assert!(record.is_version_1());
     assert_eq!(record.transfers_without_amounts(), [1]);
     record.add_amounts(&ledger);
     book.apply(&record);

@@ -34,7 +34,7 @@ pub(crate) const NOT_ADDED: &str = "none";
 pub const EXPECTED_SHARD: &str = "shanraq-expected-shard";
 /// Whose memory a read takes: `payment` or `other`. A read without it is background work, which is never refused.
 pub const MEMORY_CLASS: &str = "shanraq-memory-class";
-/// Before rules version 9, a trial balance for a restricted caller carries all accounts of a shard.
+/// One response can carry all open holds of a shard.
 pub const BODY_BYTES_MAX: usize = 1 << 31;
 
 /// Reads the body of a response within the memory budget. `None` if it is cut short or refused.

@@ -181,8 +181,7 @@ impl Trail {
 
     /// Turns the trail on, unless somebody has ever turned it on or off.
     pub fn enable_by_default(&self) {
-        if !self.node.controls().is_audit_configured() && self.node.rules_version() >= ledger::CONTROLS_SINCE
-        {
+        if !self.node.controls().is_audit_configured() {
             let settings = controls_state::AuditSettings {
                 enabled: true,
                 durable_reads: self.node.controls().has_safe_defaults(),

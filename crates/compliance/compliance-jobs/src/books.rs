@@ -28,13 +28,9 @@ const OPEN_BREAKS_MAX: usize = 500_000;
 const MEMORY_SHARE_DIVISOR: u64 = 6;
 /// A part shares its block with payments, which a large one would delay.
 const PART_BYTES_MAX: usize = 1 << 20;
-/// The limit on a record that cannot be split. A block holds less than 256 MiB.
-const UNSPLIT_BYTES_MAX: usize = 200 << 20;
 /// What a proof needs for each statement.
 const PROOF_ROW_BYTES: usize = 512;
 const UNREADABLE: ComplianceError = ComplianceError::Unreadable("a reconciliation record");
-/// The rules version from which every node reads records of version 2, and records in parts.
-const RECORD_VERSION_2_SINCE: u32 = 9;
 
 /// Each book, and the journal time of its first record, which changes with a reset.
 pub(crate) type Books = HashMap<AccountId, (Option<u64>, Arc<Book>)>;
@@ -232,27 +228,8 @@ impl Service {
             Ok::<_, ReconcileError>((plan, after.map_or(book, Arc::new)))
         });
         let (mut plan, after) = planned.await??;
-        if let Some(record) = &plan.record {
-            self.check_record_version(record)?;
-        }
         plan.report.balance = self.prove_balances(account, after).await?.balances.pop();
         Ok(plan)
-    }
-
-    /// Refuses a record that a node of an earlier release could not read during a rolling update.
-    ///
-    /// # Errors
-    /// [`ReconcileError::RulesTooOld`].
-    pub fn check_record_version(&self, record: &Record) -> Result<(), ComplianceError> {
-        let rules = self.node.rules_version();
-        let is_readable = match record.corrects_notification() {
-            true => rules >= controls_state::compliance::ACCOUNTING_SINCE,
-            false => record.is_version_1() || rules >= RECORD_VERSION_2_SINCE,
-        };
-        match is_readable {
-            true => Ok(()),
-            false => Err(ReconcileError::RulesTooOld.into()),
-        }
     }
 
     /// Refuses a record after which the books of all accounts would keep more than their share of memory.
@@ -403,8 +380,8 @@ impl Service {
     /// The actions that journal an import, each with its attachment. They must be submitted in order, and only the last has an effect.
     ///
     /// # Errors
-    /// [`ReconcileError::TooManyBreaks`], [`ReconcileError::BooksTooLarge`], [`ReconcileError::Stopped`] if the request cannot
-    /// reserve the memory to load the record, or [`ReconcileError::RulesTooOld`] if the record must be split but cannot be.
+    /// [`ReconcileError::TooManyBreaks`], [`ReconcileError::BooksTooLarge`], or [`ReconcileError::Stopped`] if the request cannot
+    /// reserve the memory to load the record.
     #[boxed]
     pub async fn import_commands(
         &self,
@@ -418,14 +395,9 @@ impl Service {
         }
         let record = Arc::new(record);
         self.check_growth(account, record.clone()).await?;
-        let can_split = self.node.rules_version() >= RECORD_VERSION_2_SINCE;
         let (node, account) = (self.node.clone(), account.0);
         let encode = move || -> Result<Vec<(ComplianceAction, Vec<u8>)>, ReconcileError> {
-            let parts = record.to_parts(if can_split {
-                PART_BYTES_MAX
-            } else {
-                UNSPLIT_BYTES_MAX
-            })?;
+            let parts = record.to_parts(PART_BYTES_MAX)?;
             budget::reserve(loading_bytes(parts.iter().map(Vec::len).sum()))?;
             let mut commands = Vec::new();
             for (sequence, part) in (record.sequence()..).zip(parts) {
@@ -434,11 +406,7 @@ impl Service {
             }
             Ok(commands)
         };
-        let commands = compute(encode).await??;
-        if commands.len() > 1 && !can_split {
-            return Err(ReconcileError::RulesTooOld.into());
-        }
-        Ok(commands)
+        Ok(compute(encode).await??)
     }
 
     async fn add_period(

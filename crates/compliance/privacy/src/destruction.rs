@@ -9,8 +9,7 @@ use account_keys::{AccountKeys, StoreError};
 use boxed_async::boxed;
 use controls_state::Refusal;
 use controls_state::privacy::{
-    ACCOUNTS_PER_COMMAND_MAX, ErasureStage, KeySetInUse, PROTECTION_SINCE, PrivacyAction, PrivacyRefusal,
-    PrivacySetting,
+    ACCOUNTS_PER_COMMAND_MAX, ErasureStage, KeySetInUse, PrivacyAction, PrivacyRefusal, PrivacySetting,
 };
 use ledger::AccountId;
 use node::{ReadError, SubmitError};
@@ -243,11 +242,10 @@ impl Service {
             if texts.is_empty() {
                 continue;
             }
-            let has_rules = self.node.rules_version() >= PROTECTION_SINCE;
             let begin = PrivacyAction::BeginDestruction {
                 accounts: texts.iter().map(|it| it.account.id.0).collect(),
                 hold_revision: protection.controls.privacy().hold_revision(),
-                compliance_revision: has_rules.then(|| protection.controls.compliance().revision()),
+                compliance_revision: Some(protection.controls.compliance().revision()),
             };
             match self.submit(begin).await {
                 // The next run checks again.

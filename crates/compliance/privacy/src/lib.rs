@@ -120,10 +120,6 @@ impl Service {
     }
 
     async fn lift_caps_if_due(&self) -> Result<(), SubmitError> {
-        if self.node.rules_version() < controls_state::UNCAPPED_SINCE {
-            return Ok(());
-        }
-        self.node.account_keys().allow_splitting();
         let is_due = self.node.is_first_writer() && self.node.controls().is_near_a_cap();
         if is_due {
             self.submit(PrivacyAction::LiftCaps).await?;

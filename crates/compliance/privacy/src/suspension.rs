@@ -5,7 +5,7 @@ use crate::destruction::{CHECK_INTERVAL, LastRun};
 use crate::protection::SharedText;
 use crate::{PrivacyError, Service};
 use boxed_async::boxed;
-use controls_state::privacy::{ACCOUNTS_PER_COMMAND_MAX, ErasureStage, PROTECTION_SINCE, PrivacyAction};
+use controls_state::privacy::{ACCOUNTS_PER_COMMAND_MAX, ErasureStage, PrivacyAction};
 use ledger::AccountId;
 use std::collections::HashMap;
 
@@ -20,14 +20,10 @@ pub(crate) struct Suspensions {
 }
 
 impl Service {
-    fn can_suspend(&self) -> bool {
-        self.node.is_first_writer() && self.node.rules_version() >= PROTECTION_SINCE
-    }
-
     /// Waits until the pending erasures reflect the current legal holds. Cancel safe.
     #[boxed]
     pub async fn wait_for_suspensions(&self) {
-        if self.can_suspend() && self.erasure_counts().pending > 0 {
+        if self.node.is_first_writer() && self.erasure_counts().pending > 0 {
             let revision = self.node.controls().privacy().revision();
             let mut checked = self.suspensions_checked.subscribe();
             self.wakeup.notify_waiters();
@@ -39,7 +35,7 @@ impl Service {
         let controls = self.node.controls();
         let (privacy, revision) = (controls.privacy(), controls.privacy().revision());
         let state = (revision, controls.compliance().revision());
-        if !self.can_suspend() || progress.checked.is_current(&state, CHECK_INTERVAL) {
+        if !self.node.is_first_writer() || progress.checked.is_current(&state, CHECK_INTERVAL) {
             return Ok(());
         }
         if !progress.cached.is_current(&revision, CHECK_INTERVAL) {

@@ -67,7 +67,7 @@ pub fn drain(topology: &Topology, name: &HostName, drained: bool) -> Result<(), 
             changes.push(("nodes", state));
         }
         changes.push(("writer", state));
-        // The backup servers of all pools track the `patient` backend. Earlier releases did not render it.
+        // The backup servers of all pools track the `patient` backend.
         changes.push(("patient", state));
         changes.extend(topology.ports.balancer_readers.map(|_| ("readers", state)));
         // Connections are routed to the writer regardless of its state, unless its weight is 0.
@@ -77,8 +77,7 @@ pub fn drain(topology: &Topology, name: &HostName, drained: bool) -> Result<(), 
         for (pool, change) in &changes {
             let path = socket_path(balancer);
             let response = send_command(&path, &format!("set server {pool}/{name} {change}"))?;
-            let is_missing_in_old_release = *pool == "patient" && response.starts_with("No such backend");
-            if !response.trim().is_empty() && !is_missing_in_old_release {
+            if !response.trim().is_empty() {
                 return Err(ClusterError::Endpoint {
                     endpoint: path.display().to_string(),
                     problem: response.trim().to_owned(),

@@ -4,7 +4,7 @@ use crate::{KeySet, KeyStore, StoreError};
 use arc_swap::ArcSwapOption;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// In Base64, this stays below Vault's default limit of 1 MiB per entry.
@@ -18,7 +18,6 @@ pub struct AccountKeys {
     pointer_name: String,
     loaded: ArcSwapOption<KeySet>,
     generation: AtomicU64,
-    object_bytes_max: AtomicUsize,
     /// The sets that [`Self::get`] has tried to load.
     attempted: Mutex<BTreeSet<u32>>,
     replace_copies: OnceLock<ReplaceCopies>,
@@ -42,15 +41,9 @@ impl AccountKeys {
             pointer_name: format!("ledger-{ledger}"),
             loaded: ArcSwapOption::empty(),
             generation: AtomicU64::new(0),
-            object_bytes_max: AtomicUsize::new(usize::MAX),
             attempted: Mutex::default(),
             replace_copies: OnceLock::new(),
         }
-    }
-
-    /// Lets destructions split the objects that grow too large. Earlier releases cannot read a split object.
-    pub fn allow_splitting(&self) {
-        self.object_bytes_max.store(OBJECT_BYTES_MAX, Relaxed);
     }
 
     /// Makes every destruction end with this call, and fail with it. Only the first one that is set counts.
@@ -163,7 +156,7 @@ impl AccountKeys {
             destroyed,
             unconfirmed,
             may_write.then_some(store),
-            self.object_bytes_max.load(Relaxed),
+            OBJECT_BYTES_MAX,
         );
         self.install(set);
         if may_write && self.published_id().ok() != Some(Some(id)) {

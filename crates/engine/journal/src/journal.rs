@@ -115,12 +115,14 @@ pub trait Journal: Send {
 /// Builds an epoch block at `now` or just after the last *event* of `last_block`, whichever is later. The last
 /// entry's own timestamp is too early: replay would then assign the epoch a different timestamp.
 ///
-/// The rules version stays that of `last_block`. A new journal starts with the latest version.
+/// The rules version stays that of `last_block`, but is at least [`ledger::RULES_FLOOR`]. A new journal starts with the latest
+/// version.
 #[must_use]
 pub fn epoch_draft(now: TimestampNs, last_block: Option<&Block>) -> Draft {
     let earliest = TimestampNs(last_block.map_or(1, |block| block.last_event_timestamp().0 + 1));
     let mut draft = Draft::new();
-    draft.set_rules_version(last_block.map_or(ledger::RULES_VERSION, |block| block.rules_version));
+    let active_rules = last_block.map_or(ledger::RULES_VERSION, |block| block.rules_version);
+    draft.set_rules_version(active_rules.max(ledger::RULES_FLOOR));
     draft.push(now.max(earliest), &Command::BeginEpoch, &Outcome::default());
     draft
 }

@@ -190,26 +190,6 @@ fn dense_segments_are_left_alone() {
 }
 
 #[test]
-fn nothing_is_compacted_while_a_rollback_is_possible() {
-    let storage = memory_storage(1);
-    let (mut journal, _) = open(&storage).unwrap();
-    for height in 1..=9 {
-        let mut old = journal::Draft::new();
-        old.set_rules_version(8);
-        old.push(
-            ledger::TimestampNs(height),
-            &journal::Command::BeginEpoch,
-            &ledger::Outcome::default(),
-        );
-        journal.append(TERM, &mut old).unwrap();
-    }
-    let mut compactor = compactor(&storage);
-    assert_eq!(finish(&mut compactor).unwrap(), 0);
-    fill_to_height(&mut journal, 13);
-    assert_eq!(finish(&mut compactor).unwrap(), 3);
-}
-
-#[test]
 fn old_segments_are_checked_by_the_compactor_instead_of_at_opening() {
     let storage = memory_storage(1);
     filled(&storage, 30);

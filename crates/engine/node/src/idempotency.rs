@@ -14,9 +14,6 @@ use ledger::{
     TransferFlags, TransferId,
 };
 
-/// The rules version from which a claim differs from other markers.
-pub const CLAIMS_SINCE: u32 = 9;
-
 /// How an idempotency key was used before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyUse {
@@ -87,16 +84,9 @@ pub fn marker_command(actor: ActorId, markers: &IdempotencyMarkers) -> Command {
 
 /// Builds the command that records the markers ahead of their request. A payment file has no `first_id`.
 #[must_use]
-pub fn claim_command(
-    actor: ActorId,
-    markers: &IdempotencyMarkers,
-    first_id: Option<TransferId>,
-    rules_version: u32,
-) -> Command {
+pub fn claim_command(actor: ActorId, markers: &IdempotencyMarkers, first_id: Option<TransferId>) -> Command {
     let mut command = marker_command(actor, markers);
-    if let CommandBody::CreateTransfers(request) = &mut command.body
-        && rules_version >= CLAIMS_SINCE
-    {
+    if let CommandBody::CreateTransfers(request) = &mut command.body {
         request.events[0].user_data_128 = first_id.filter(|id| id.0 != 0).unwrap_or(markers.key).0;
     }
     command
@@ -125,9 +115,9 @@ pub fn claim_extensions(markers: &IdempotencyMarkers, transfers: &[Transfer]) ->
 
 /// Whether every chain has a transfer that no ledger accepts, whatever its state and time. Such a request needs no claim.
 #[must_use]
-pub fn fails_validation(transfers: &[Transfer], rules_version: u32) -> bool {
+pub fn fails_validation(transfers: &[Transfer]) -> bool {
     let mut empty = Ledger::new();
-    empty.follow_rules(rules_version);
+    empty.follow_rules(ledger::RULES_VERSION);
     let mut is_invalid = |transfer: &Transfer| {
         let alone = Events {
             events: vec![*transfer],

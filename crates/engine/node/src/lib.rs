@@ -78,8 +78,8 @@ pub use clock_agreement::{
 pub use cluster::{ClusterView, MemberAddress, WriterLocation};
 pub use error::{NodeError, STEPPED_DOWN_EXIT_CODE};
 pub use idempotency::{
-    CLAIMS_SINCE, claim_command, claim_extensions, claim_in, fails_validation, is_marker_command,
-    marker_command, markers_in,
+    claim_command, claim_extensions, claim_in, fails_validation, is_marker_command, marker_command,
+    markers_in,
 };
 pub use import_locks::LockRequest;
 pub use limits::BackpressureLimits;

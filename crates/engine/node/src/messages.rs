@@ -131,13 +131,10 @@ pub enum NotAcrossShards {
     Chain,
     #[error("{}", shards::Refusal::ReservedId)]
     ReservedId,
-    #[error(
-        "before rules version 9, a batch with an idempotency key, and an import, can only create ids of shard 0"
-    )]
+    /// The sender must claim the key on shard 0 first, and then submit the request without its markers.
+    #[error("an idempotency key can be recorded in one step only with ids of shard 0")]
     FirstShardOnly,
-    #[error(
-        "a preview across shards needs rules version 9, and only new plain, pending or scheduled transfers"
-    )]
+    #[error("a preview across shards takes only new plain, pending or scheduled transfers")]
     Preview,
 }
 

@@ -22,8 +22,6 @@ struct Queue {
     /// Whether the last comparison with the peer showed that one of the two has lost messages.
     has_diverged: bool,
     is_unreachable: bool,
-    /// Whether the peer's rules have pins, once it was asked.
-    has_pins: Option<bool>,
 }
 
 fn unreachable_in(queues: &BTreeMap<ShardId, Queue>) -> Vec<ShardId> {
@@ -122,19 +120,6 @@ impl Outbox {
 
     pub(crate) fn unreachable(&self) -> Vec<ShardId> {
         unreachable_in(&self.0.borrow())
-    }
-
-    pub(crate) fn pin_support(&self) -> BTreeMap<ShardId, bool> {
-        self.0
-            .borrow()
-            .iter()
-            .filter_map(|(peer, queue)| Some((*peer, queue.has_pins?)))
-            .collect()
-    }
-
-    pub(crate) fn set_has_pins(&self, peer: ShardId, has_pins: bool) {
-        self.0
-            .send_modify(|queues| queues.entry(peer).or_default().has_pins = Some(has_pins));
     }
 
     pub(crate) fn set_unreachable(&self, peer: ShardId, is_unreachable: bool) {

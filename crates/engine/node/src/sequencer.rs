@@ -161,16 +161,26 @@ impl<A: Archive> Sequencer<A> {
     /// Starts an empty journal under the latest rules, since no older binary has to read it.
     pub fn use_latest_rules_if_empty(&mut self) {
         if self.durable_height == Height(0) && !self.open_block_has_entries() {
-            self.state.activate_rules(ledger::RULES_VERSION);
-            self.open_block.draft.set_rules_version(ledger::RULES_VERSION);
+            self.activate_rules(ledger::RULES_VERSION);
         }
     }
 
-    /// Writes the command that begins a writer's term.
+    /// The open block must be empty.
+    fn activate_rules(&mut self, version: u32) {
+        self.state.activate_rules(version);
+        self.open_block.draft.set_rules_version(version);
+    }
+
+    /// Writes the command that begins a writer's term. Its block activates [`ledger::RULES_FLOOR`] if the ledger is below it.
     ///
     /// # Errors
     /// [`NodeError::Archive`], which is fatal.
     pub fn begin_epoch(&mut self, now: TimestampNs) -> Result<(), NodeError> {
+        if self.state.rules_version() < ledger::RULES_FLOOR {
+            self.activate_rules(ledger::RULES_FLOOR);
+            // The release that wrote the earlier blocks must be able to decode this one, to name the version that it lacks.
+            self.open_block_is_closed = self.durable_height > Height(0);
+        }
         self.apply(now, Command::BeginEpoch).map(drop)
     }
 

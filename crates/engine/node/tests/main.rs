@@ -8,6 +8,7 @@ mod memory_journal;
 mod node;
 mod regions;
 mod replay;
+mod rules_floor;
 mod simulation;
 mod support;
 mod verify;

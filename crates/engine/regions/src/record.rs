@@ -164,7 +164,7 @@ pub enum RecordError {
     #[error("REG-0020: shard {0} has no writer that could hand over")]
     ShardIsSilent(u32),
     #[error(
-        "REG-0021: shard {0} cannot join the regions; shard 0 needs a writer with rules version 9 first, and 8 shards are the limit"
+        "REG-0021: shard {0} cannot join the regions; shard 0 needs a writer first, and 8 shards are the limit"
     )]
     ShardCannotJoin(u32),
     #[error(

@@ -136,7 +136,7 @@ impl Record {
         RENEWAL_INTERVAL.max(RENEWAL_INTERVAL * self.shards.len() as u32 / 2)
     }
 
-    /// Checks that a shard may take part. Before rules version 9, shard 0 has no part.
+    /// Checks that a shard may take part. Shard 0 must have renewed its own part first.
     ///
     /// # Errors
     /// [`RecordError::ShardCannotJoin`].
@@ -206,13 +206,6 @@ impl Record {
         }
         whole.derive_pairing();
         whole
-    }
-
-    /// Keeps added shards from joining, so that an earlier release can still read the record.
-    pub fn refuse_added_shards(&mut self) {
-        if !self.has_added_shards() {
-            self.shards.clear();
-        }
     }
 
     /// Forgets the silent shards that a ledger with `shard_count` shards has not added. They would block every takeover.
@@ -330,13 +323,12 @@ mod tests {
             (0..MISSED_RENEWALS_MAX).for_each(|_| record.drop_abandoned_shards(1));
         }
         record.drop_abandoned_shards(2);
-        record.refuse_added_shards();
         assert!(record.has_added_shards() && record.unvalidated_failover().is_some());
 
         record.drop_abandoned_shards(1);
         assert!(!record.has_added_shards() && record.unvalidated_failover().is_none());
         assert_eq!(record.pairing, Paired);
-        record.refuse_added_shards();
+        record.shards.clear();
         assert_eq!(record.check_shard(1), Err(RecordError::ShardCannotJoin(1)));
     }
 

@@ -108,7 +108,7 @@ pub enum Command {
     SetWeights(Vec<u32>),
     /// On shard 0, before any shard is added: sets the internal prefix. The caller verifies it like a reserved one.
     Start(Prefix),
-    /// Asks the owners of these accounts to pin them. Every owner must have activated [`crate::PINS_SINCE`].
+    /// Asks the owners of these accounts to pin them.
     Pin(BTreeSet<AccountId>),
     /// Ends the pins that were requested at this time.
     Unpin(AttemptId),

@@ -42,20 +42,12 @@ pub fn home_of_transfers(
 ///
 /// # Errors
 /// [`Refusal::NotAcrossShards`].
-pub fn check_portable(
-    placement: &Placement,
-    home: ShardId,
-    chain: &[Transfer],
-    rules_version: u32,
-) -> Result<(), Refusal> {
+pub fn check_portable(placement: &Placement, home: ShardId, chain: &[Transfer]) -> Result<(), Refusal> {
     let is_remote = |id: AccountId| is_valid(id.0) && placement.owner(id.0) != home;
     let crosses = |it: &Transfer| {
         !resolves_hold(it) && (is_remote(it.debit_account_id) || is_remote(it.credit_account_id))
     };
-    let is_refused = chain.iter().any(crosses)
-        && !chain.iter().all(|it| {
-            is_decided_at_home(it, is_remote) && (rules_version >= crate::PINS_SINCE || is_portable(it))
-        });
+    let is_refused = chain.iter().any(crosses) && !chain.iter().all(|it| is_decided_at_home(it, is_remote));
     (!is_refused).then_some(()).ok_or(Refusal::NotAcrossShards)
 }
 

@@ -21,8 +21,7 @@ pub(crate) fn restrictions(compliance: &Compliance, account: AccountId, ledger: 
 
 impl State {
     /// Whether this is a shard whose rules have pins.
-    #[must_use]
-    pub fn uses_pins(&self) -> bool {
+    fn uses_pins(&self) -> bool {
         self.shards.is_some() && self.rules_version() >= PINS_SINCE
     }
 

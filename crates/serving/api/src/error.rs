@@ -370,8 +370,7 @@ fn id_advice(reason: &node::NotAcrossShards) -> &'static str {
     use node::NotAcrossShards::{Chain, FirstShardOnly, Preview, ReservedId};
     match reason {
         Chain => ". If you rely on an idempotency key for ids, supply an id on that shard",
-        FirstShardOnly => ". In a batch, supply an id instead of the key",
-        ReservedId | Preview => "",
+        FirstShardOnly | ReservedId | Preview => "",
     }
 }
 

@@ -300,7 +300,6 @@ impl Enforcer {
                 body,
                 RequestBody::LockImports(_) | RequestBody::RenewImportLocks(_)
             )
-            && self.node.rules_version() >= controls_state::AUDIT_INTENTS_SINCE
         {
             let mut collected = notes.lock();
             collected.guard.get_or_insert_with(|| self.trail.intent_guard());

@@ -7,7 +7,7 @@ use access_state::ActorKind;
 use controls_state::contract::{Approval, ChangeKind};
 use controls_state::{Action, Proposal, Setting, WaitKind};
 use data_encoding::BASE64;
-use ledger::{AccountId, ActorId, CONTROLS_SINCE, Height};
+use ledger::{AccountId, ActorId, Height};
 use node::{Preconditions, Proposer, Reply, RequestBody, SubmitError};
 
 pub(crate) fn proposer_of(caller: &Caller, wait: WaitKind) -> Proposer {
@@ -42,11 +42,8 @@ impl Enforcer {
         self.admit(request.caller, request.action)?;
         if let RequestBody::Controls(command) = &body {
             self.check_command_for_card_numbers(&command.action)?;
+            self.require_rules(command.first_rules_version())?;
         }
-        self.require_rules(match &body {
-            RequestBody::Controls(command) => command.first_rules_version(),
-            _ => CONTROLS_SINCE,
-        })?;
         match self.submit_screened(request, body).await? {
             Reply::Controls(height) => Ok(height),
             other => Err(unexpected_reply(&other)),
@@ -72,10 +69,8 @@ impl Enforcer {
         difference: Option<controls_state::Difference>,
         change: impl Future<Output = Result<T, AuthError>>,
     ) -> Result<T, AuthError> {
-        let has_rules = !self.is_in_cluster || self.node.rules_version() >= ledger::RECOVERY_SINCE;
-        let is_protected = matches!(kind.contract().approval, Approval::Beforehand(_))
-            && self.node.is_approval_enabled()
-            && has_rules;
+        let is_protected =
+            matches!(kind.contract().approval, Approval::Beforehand(_)) && self.node.is_approval_enabled();
         let Some(difference) = difference.filter(|_| is_protected) else {
             return change.await;
         };

@@ -4,7 +4,7 @@
 
 use crate::Enforcer;
 use controls_report::Failure;
-use controls_state::{Action, CaseKind, FAILURE_CASES_SINCE, Refusal};
+use controls_state::{Action, CaseKind, Refusal};
 use ledger::ActorId;
 use node::{RequestBody, SubmitError, SystemClock};
 use std::collections::BTreeMap;
@@ -120,12 +120,6 @@ impl Enforcer {
             .filter(|it| it.kind == CaseKind::ControlFailure && it.closure.is_none());
         failures.extend(open.filter_map(|case| Some((Failure::from_name(&case.subject)?, Some(case.id)))));
         failures
-    }
-
-    /// Whether the ledger's rules have cases for failures.
-    #[must_use]
-    pub fn can_journal_failures(&self) -> bool {
-        self.node.rules_version() >= FAILURE_CASES_SINCE
     }
 
     /// On a shard's writer, journals a failure that the node `finder` has found. A duplicate counts as success.

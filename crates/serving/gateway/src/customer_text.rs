@@ -7,7 +7,7 @@ use crate::writes::retried_metadata::{is_same_text, stored_accounts};
 use crate::writes::stated_texts::{Payments, StatedText};
 use crate::{AuthError, Enforcer};
 use controls_state::contract::PersonalData;
-use ledger::envelope::{Envelope, HEADERS_SINCE};
+use ledger::envelope::Envelope;
 use ledger::{Account, AccountId, EventMetadata, Events, Transfer, TransferId};
 use node::{PlainText, RequestBody};
 use payment_view::StatedPayment;
@@ -176,7 +176,7 @@ impl Enforcer {
     }
 
     /// Builds a single transfer, or the linked transfers of a transaction. The first one holds the text, which belongs to
-    /// the accounts of all of them, up to a limit. From rules version 9, every leg records the transaction's `id`.
+    /// the accounts of all of them, up to a limit. Every leg records the transaction's `id`.
     ///
     /// # Errors
     /// [`AuthError::Internal`] if a leg's id is not derived from `id`.
@@ -193,8 +193,6 @@ impl Enforcer {
         {
             return Err(AuthError::Internal);
         }
-        // A request with a reference is only queued under the rules that have headers.
-        let id = id.filter(|_| text.reference.is_some() || self.node.rules_version() >= HEADERS_SINCE);
         let stated = text.metadata.clone().map(StatedPayment::read).map(Arc::new);
         let refused = self.refused_field(stated.as_deref(), text.reference.as_deref());
         let card_numbers = refused.filter(|_| !legs.is_empty()).map(|field| (0, field));
@@ -232,17 +230,6 @@ impl Enforcer {
             card_numbers: BTreeMap::from_iter(card_numbers),
             unused_ids: Vec::new(),
         })
-    }
-
-    /// Makes sure that the active rules can store the references of these transfers.
-    pub(crate) fn require_rules_for_references(&self, metadata: &[EventMetadata]) -> Result<(), AuthError> {
-        match metadata
-            .iter()
-            .any(|at| Envelope::parse(&at.sealed).reference_hash.is_some())
-        {
-            true => self.require_rules(HEADERS_SINCE),
-            false => Ok(()),
-        }
     }
 
     /// Encrypts the metadata of posts and voids under the keys of their holds' accounts. Returns the ids of the holds

@@ -2,7 +2,7 @@
 
 use crate::controls::rules_activation::unexpected_reply;
 use crate::{AuthError, Enforcer, Request};
-use ledger::{EncryptedMetadata, PARTIES_SINCE, RECORDS_SINCE};
+use ledger::EncryptedMetadata;
 use node::{Node, Preconditions, ReadError, Reply, RequestBody};
 use records::{Collection, PutDocument};
 
@@ -40,17 +40,6 @@ impl Enforcer {
         documents: Vec<PutDocument>,
         conditions: Preconditions,
     ) -> Result<(), AuthError> {
-        self.require_rules(RECORDS_SINCE)?;
-        let records = self.node.records();
-        let replaces_version = |it: &PutDocument| {
-            matches!(
-                it.collection,
-                Collection::AccountLabels | Collection::PaymentMapping
-            ) && records.document(it.collection, it.key).is_some()
-        };
-        if documents.iter().any(replaces_version) {
-            self.prefer_rules(PARTIES_SINCE)?;
-        }
         match self
             .submit_screened_if(request, RequestBody::PutDocuments(documents), conditions)
             .await?

@@ -7,7 +7,7 @@ use crate::{AuthError, Caller, Enforcer, Request};
 use arc_swap::ArcSwap;
 use controls_state::contract::ChangeKind;
 use http::HeaderMap;
-use ledger::{CONTROLS_SINCE, Height, LedgerId, TimestampNs};
+use ledger::{Height, LedgerId, TimestampNs};
 use node::{RequestBody, SubmitError};
 use records::Collection;
 use regions::{Durability, LedgerDurability, Need, Priority};
@@ -164,10 +164,6 @@ impl Enforcer {
         self.admit(request.caller, request.action)?;
         request.note(evidence::record::SubjectKind::Ledger, [ledger.0.into()]);
         self.node.release_gate().ok_or(AuthError::NoRegions)?;
-        self.require_rules(CONTROLS_SINCE)?;
-        if self.shard_count() > 1 {
-            self.require_rules(records::SHARED_DURABILITY_SINCE)?;
-        }
         let json = serde_json::to_vec(&setting).expect("a setting serializes to JSON");
         let document = self.document(Collection::LedgerDurability, ledger.0.into(), &json);
         let current = self.ledger_durabilities()?.get(&ledger).copied();

@@ -284,14 +284,6 @@ impl Enforcer {
         Ok(())
     }
 
-    /// Like [`Self::require_rules`], but a cluster continues under its active version instead of failing.
-    pub(crate) fn prefer_rules(&self, version: u32) -> Result<(), AuthError> {
-        match self.require_rules(version) {
-            Err(AuthError::RulesNotActive) => Ok(()),
-            other => other,
-        }
-    }
-
     /// Queues a request that has been authorized. The journal records `actor` as its sender.
     pub(crate) fn enqueue(
         &self,

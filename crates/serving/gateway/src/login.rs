@@ -53,8 +53,6 @@ pub struct Logins {
 const BUSY_RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The credential kind of a password.
 const PASSWORD_KIND: &str = "password";
-/// The first rules version whose nodes can read an encrypted password hash.
-const ENCRYPTED_PASSWORDS_SINCE: u32 = 9;
 /// The note that distinguishes an invitation from a key with the same scope.
 pub(crate) const INVITATION_NOTE: &str = "invitation";
 
@@ -224,11 +222,9 @@ impl LoginService {
     /// The change that sets a new password. Does not check its strength.
     pub(crate) fn password_change(&self, person: &Actor, password: &str) -> Result<Change, AuthError> {
         let hash = self.hasher.hash(password, &Seed::random());
-        let mut value = hash.map_err(|error| to_client_error(&error))?;
+        let hash = hash.map_err(|error| to_client_error(&error))?;
         // Exports and proofs show the journal's entries to people who have no data key.
-        if self.node.rules_version() >= ENCRYPTED_PASSWORDS_SINCE {
-            value = self.secrets.encrypt(&password_purpose(person), &value);
-        }
+        let value = self.secrets.encrypt(&password_purpose(person), &hash);
         let credential = Credential {
             value,
             proves_alone: true,

@@ -2,7 +2,6 @@
 
 use crate::{AuthError, Caller, Enforcer, Identity, Request};
 use controls_state::contract::ChangeKind;
-use ledger::SHARDS_SINCE;
 use node::{GrowthError, Node, Placement, ShardId, ShardStatus};
 use std::sync::Arc;
 
@@ -112,10 +111,6 @@ impl Enforcer {
         weight: u32,
     ) -> Result<(), AuthError> {
         self.admit(request.caller, request.action)?;
-        self.require_rules(SHARDS_SINCE)?;
-        if self.node.release_gate().is_some() {
-            self.require_rules(records::SHARED_DURABILITY_SINCE)?;
-        }
         let node = self.node.clone();
         // A request that is bound to fail needs no approval, and its sender should learn why at once.
         if let Some(conflict) = self.node.controls().conflict_with_shards() {

@@ -2,7 +2,7 @@
 
 use crate::{AuthError, Enforcer, Request};
 use arc_swap::ArcSwapOption;
-use controls_state::compliance::{ACCOUNTING_SINCE, ComplianceAction};
+use controls_state::compliance::ComplianceAction;
 use jiff::tz::TimeZone;
 use ledger::TimestampNs;
 use serde::Deserialize;
@@ -85,21 +85,11 @@ impl Enforcer {
         Ok(name)
     }
 
-    /// Whether every node that may become the writer knows this rules version.
-    #[must_use]
-    pub fn all_nodes_have_rules(&self, version: u32) -> bool {
-        !self.is_in_cluster || self.node.rules_version() >= version
-    }
-
-    pub(crate) fn can_journal_time_zone(&self) -> bool {
-        !self.is_in_cluster || self.node.rules_version() >= controls_state::TIME_ZONE_SINCE
-    }
-
     /// Copies the mapping's zone to the controls, because only shard 0 holds the mapping.
     pub(crate) async fn replicate_mapping_zone(&self, request: Request<'_>) -> Result<(), AuthError> {
         let name = self.mapping_zone_name()?;
         let is_known = self.node.controls().compliance().mapping_time_zone() == name.as_deref();
-        if is_known || !self.can_journal_time_zone() {
+        if is_known {
             return Ok(());
         }
         let action = controls_state::Action::Compliance(ComplianceAction::MappingTimeZone(name));
@@ -114,7 +104,7 @@ impl Enforcer {
     pub(crate) async fn keep_zone(&self, request: Request<'_>, next: &str) -> Result<(), AuthError> {
         let name = self.time_zone()?.name.unwrap_or_else(|| "UTC".to_owned());
         let is_kept = self.node.controls().compliance().first_zone().is_some();
-        if is_kept || name == next || !self.all_nodes_have_rules(ACCOUNTING_SINCE) {
+        if is_kept || name == next {
             return Ok(());
         }
         let action = controls_state::Action::Compliance(ComplianceAction::KeepTimeZone(name));

@@ -21,7 +21,7 @@ use crate::controls::rules_activation::unexpected_reply;
 use crate::login::{INVITATION_NOTE, is_invitation, not_a_person_error, own_access_only, sign_on_issuer};
 use crate::{AuthError, Enforcer, Reads, Request};
 use access_state::{Access, Actor, ActorKind, Change, ChangeResult, Key};
-use ledger::{ACCESS_SINCE, ActorId};
+use ledger::ActorId;
 use node::{Preconditions, Reply, RequestBody, SubmitError, SystemClock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -377,7 +377,6 @@ impl Users {
         changes: Vec<Change>,
         preconditions: Preconditions,
     ) -> Result<ChangeResult, AuthError> {
-        self.require_rules(ACCESS_SINCE)?;
         let names: BTreeSet<String> = changes
             .iter()
             .filter_map(Change::user_name)

@@ -24,8 +24,6 @@ pub struct Webhooks {
 }
 
 const WEBHOOKS_MAX: usize = 100;
-/// Older versions cannot read the webhooks' collections.
-const WEBHOOKS_SINCE: u32 = ledger::PRIVACY_SINCE;
 
 /// What an approver sees. The path and the query may hold a token, so only their hash is shown.
 fn describe(webhook: &Webhook) -> controls_state::Difference {
@@ -67,7 +65,6 @@ impl Webhooks {
         key: u128,
         value: Option<&impl Serialize>,
     ) -> Result<(), AuthError> {
-        self.require_rules(WEBHOOKS_SINCE)?;
         let json = serde_json::to_vec(&value).expect("strings and numbers serialize to JSON");
         self.put_documents(request, vec![self.document(collection, key, &json)])
             .await

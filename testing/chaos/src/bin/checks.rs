@@ -96,9 +96,6 @@ struct UpdateOptions {
     /// The `shanraq` binary to upgrade to.
     #[arg(long)]
     new: PathBuf,
-    /// Skip the second cluster, with TLS and every control on, which needs release 0.4.0 or later.
-    #[arg(long)]
-    plain_only: bool,
     /// Directory for the first cluster. The user `postgres` must be able to access it.
     #[arg(long, default_value = "/var/lib/shanraq/update")]
     dir: PathBuf,
@@ -288,15 +285,13 @@ fn run_update(options: &UpdateOptions) -> Result<()> {
     let summary = runtime.block_on(update::run(&options.old, &options.new, &options.dir, seed))?;
     std::fs::remove_dir_all(&options.dir)?;
     println!("{summary}");
-    if !options.plain_only {
-        // The harness finds its binary in the environment, which only a new process can safely be given.
-        let status = Command::new("/proc/self/exe")
-            .args(["secured-update", "--new"])
-            .arg(&options.new)
-            .env("CARGO_BIN_EXE_shanraq", &options.old)
-            .status()?;
-        anyhow::ensure!(status.success(), "the upgrade with TLS and controls failed");
-    }
+    // The harness finds its binary in the environment, which only a new process can safely be given.
+    let status = Command::new("/proc/self/exe")
+        .args(["secured-update", "--new"])
+        .arg(&options.new)
+        .env("CARGO_BIN_EXE_shanraq", &options.old)
+        .status()?;
+    anyhow::ensure!(status.success(), "the upgrade with TLS and controls failed");
     Ok(())
 }
 

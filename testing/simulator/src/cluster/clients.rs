@@ -6,7 +6,7 @@ use super::ClusterCanary;
 use super::election::Revision;
 use super::world::World;
 use crate::clients::check_acknowledgement;
-use crate::clients::{AccountSelector, activation_request, check_accounts, check_state, request_body};
+use crate::clients::{AccountSelector, check_accounts, check_state, request_body};
 use crate::oracle::CommandIndex;
 use crate::{Violation, ensure};
 use ledger::{AccountId, ActorId, CommandBody, Height, TimestampNs};
@@ -186,10 +186,7 @@ impl World {
         };
         let request_id = self.clients.next_request;
         self.clients.next_request += 1;
-        let activates_scheduling = !self.oracle.model.supports_scheduling && self.one_in(60);
-        let unanswered = activates_scheduling
-            .then(activation_request)
-            .or(self.oracle.control_request());
+        let unanswered = self.oracle.control_request();
         let (process_id, process) = self.process_of(writer);
         if let Some(request) = unanswered {
             drop(process.shared.inbox.submit(request));

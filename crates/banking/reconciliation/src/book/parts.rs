@@ -59,7 +59,7 @@ impl io::Write for PartWriter {
 }
 
 impl Record {
-    /// The parts to store under consecutive numbers from [`Record::sequence`] on. Earlier releases read only a single part.
+    /// The parts to store under consecutive numbers from [`Record::sequence`] on.
     ///
     /// # Errors
     /// Fails if the request is stopped.

@@ -54,18 +54,6 @@ impl Record {
         }
     }
 
-    /// Whether a reader that knows only version 1 can apply it.
-    #[must_use]
-    pub fn is_version_1(&self) -> bool {
-        self.version == Version::V1
-    }
-
-    /// Whether it withdraws notified entries, which a reader from before rules version 10 would keep.
-    #[must_use]
-    pub fn corrects_notification(&self) -> bool {
-        matches!(&self.change, Change::Import(import) if !import.withdrawn_notices.is_empty())
-    }
-
     /// The matched transfers whose amounts and days an earlier release did not store. The proof needs them, so pass them to
     /// [`Record::add_amounts`] before the record is applied.
     #[must_use]

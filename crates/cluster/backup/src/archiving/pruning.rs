@@ -20,8 +20,6 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// A retry downloads the partition again, so it waits this many times as long as the failed run took.
 const RETRY_PAUSE_FACTOR: u32 = 4;
 const RETRY_PAUSE_MAX: Duration = Duration::from_hours(6);
-/// Releases that know only earlier rules cannot read a pruned journal.
-const RULES_VERSION_MIN: u32 = 9;
 
 pub(super) struct PruneTask {
     pub archives: [Arc<ArchivingState>; 2],
@@ -56,10 +54,6 @@ impl PruneTask {
         if !shared.is_writing() {
             return Ok(());
         }
-        ensure!(
-            shared.node.rules_version() >= RULES_VERSION_MIN,
-            "pruning needs rules version {RULES_VERSION_MIN}; finish the upgrade first"
-        );
         let mut pruner = Pruner::open(&self.postgres)?;
         while shared.is_writing()
             && let Some(heights) = pruner.next_partition(self.age)?

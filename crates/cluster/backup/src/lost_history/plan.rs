@@ -15,7 +15,7 @@ use controls_state::recovery::{
 };
 use controls_state::{Action, Exception};
 use journal::{Command, Draft, Entry, Journal, Results, WriterId};
-use ledger::{RECOVERY_SINCE, TimestampNs};
+use ledger::TimestampNs;
 use node::MetadataCipher;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::KeyRing;
@@ -506,12 +506,12 @@ impl Plan {
         let needed_rules = commands
             .iter()
             .map(Command::first_rules_version)
-            .fold(RECOVERY_SINCE, u32::max);
+            .fold(epoch_block.rules_version, u32::max);
         let activation = (epoch_block.rules_version < needed_rules).then(|| vec![Command::BeginEpoch]);
         let mut timestamp = epoch_block.last_event_timestamp();
         for commands in activation.into_iter().chain([commands]) {
             let mut draft = Draft::new();
-            draft.set_rules_version(epoch_block.rules_version.max(needed_rules));
+            draft.set_rules_version(needed_rules);
             for command in commands {
                 timestamp.0 += 1;
                 let results = match command {

@@ -85,10 +85,6 @@ impl SalvageTask {
         {
             return Ok(vec!["note: the restrictions were carried over before".to_owned()]);
         }
-        ensure!(
-            node.rules_version() >= ledger::RECOVERY_SINCE,
-            "the rules version is too old; run `shanraq cluster activate`"
-        );
         let plan = loss.plan(Governance::of_node(node), node.keys())?;
         plan.commands
             .iter()

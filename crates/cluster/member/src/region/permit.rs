@@ -31,8 +31,6 @@ const APPEND_HANG: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long a switchover waits for the partner to copy the last blocks.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(8);
-/// The rules version from which added shards may join the record.
-const SHARD_PARTS_SINCE: u32 = 9;
 
 /// Reads the record before a term begins. If there is none, returns the one that this region would create.
 pub(crate) fn read_record(region: &Region) -> Result<Record, MemberError> {
@@ -237,9 +235,6 @@ impl Keeper<'_> {
         let mut merged = current.merged(shard, view);
         if shard == 0 {
             merged.drop_abandoned_shards(self.task.node.shard_count());
-        }
-        if shard == 0 && self.task.node.rules_version() < SHARD_PARTS_SINCE {
-            merged.refuse_added_shards();
         }
         merged
     }

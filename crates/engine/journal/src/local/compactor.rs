@@ -14,8 +14,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{KeyRing, Storage, hex};
 
-/// Binaries that lack these rules cannot read compacted segments, so a rollback needs plain ones until then.
-const COMPACTION_RULES_VERSION: u32 = 9;
 /// A segment is left alone if headers and ciphertext fill more of it than this.
 const CONTENT_PERCENT_MAX: u64 = 75;
 const TEMPORARY_SUFFIX: &str = ".compacting";
@@ -30,7 +28,6 @@ pub struct SegmentCompactor {
     queue: VecDeque<Range<Height>>,
     /// Segments that begin below this height have been queued.
     queued_below: Height,
-    may_compact: bool,
 }
 
 /// The result of one [`SegmentCompactor::step`].
@@ -64,7 +61,6 @@ impl SegmentCompactor {
             shard,
             queue: VecDeque::new(),
             queued_below: Height(0),
-            may_compact: false,
         }
     }
 
@@ -111,12 +107,6 @@ impl SegmentCompactor {
         let Some(&newest) = first_heights.last() else {
             return Ok(());
         };
-        if !self.may_compact
-            && self.open(newest)?.require_header(0, newest)?.rules_version >= COMPACTION_RULES_VERSION
-        {
-            self.may_compact = true;
-            self.queued_below = Height(0);
-        }
         first_heights.retain(|first| *first >= self.queued_below);
         self.queue = first_heights.windows(2).map(|pair| pair[0]..pair[1]).collect();
         self.queued_below = newest;
@@ -148,7 +138,7 @@ impl SegmentCompactor {
             .map_err(|damage| next.damage_error(0, expected, damage))?;
 
         let is_dense = survey.content_bytes * 100 > segment.length * CONTENT_PERCENT_MAX;
-        if !self.may_compact || segment.is_compacted() || is_dense {
+        if segment.is_compacted() || is_dense {
             return Ok(CompactStatus::Unchanged);
         }
         // The name is unique, so that a process that is shutting down cannot rename its successor's partial copy.

@@ -12,7 +12,7 @@ use shards::accounts_of;
 use shards::codec::struct_codec;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The counts of a [`TextInventory`]. Shards exchange only these before rules version 9.
+/// The counts of a [`TextInventory`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TextCensus {
     /// The transfers with metadata or a reference, each counted once.
@@ -123,10 +123,7 @@ impl Node {
     }
 
     /// A transfer counts on its home shard, which has its whole chain.
-    pub(super) async fn local_booked_text(
-        &self,
-        accounts: &BTreeSet<AccountId>,
-    ) -> Result<TextInventory, ReadError> {
+    async fn local_booked_text(&self, accounts: &BTreeSet<AccountId>) -> Result<TextInventory, ReadError> {
         let (mut inventory, mut counted, records) =
             (TextInventory::default(), BTreeSet::new(), self.records());
         for id in accounts {

@@ -8,7 +8,7 @@ use crate::reply::ReplySender;
 use crate::{IdempotencyMarkers, NodeError, Preconditions, Reply, SubmitError};
 use aws_lc_rs::digest::{SHA256, digest};
 use controls_state::compliance::Finding;
-use controls_state::{Action, Content, Exception, GuardedCommand, NewProposal, REVIEWS_SINCE, Reason};
+use controls_state::{Action, Content, Exception, GuardedCommand, NewProposal, Reason};
 use ledger::{ActorId, Archive, EventMetadata, TimestampNs};
 use state::Command;
 
@@ -83,10 +83,7 @@ impl<A: Archive> Sequencer<A> {
             .state
             .approval_requirement(&self.history, now, command.guarded())?
             .unwrap_or(Reason::Review);
-        let content = command
-            .guarded()
-            .to_content(self.state.access())
-            .filter(|_| self.state.rules_version() >= REVIEWS_SINCE);
+        let content = command.guarded().to_content(self.state.access());
         let not_stored = SubmitError::ApprovalRequired {
             reason,
             proposal: None,
@@ -176,7 +173,7 @@ impl<A: Archive> Sequencer<A> {
         markers: &IdempotencyMarkers,
     ) -> Result<(), NodeError> {
         let first_id = self.transfers_of(command).map(|(it, _)| it.events[0].id);
-        let claim = crate::claim_command(command.actor(), markers, first_id, self.state.rules_version());
+        let claim = crate::claim_command(command.actor(), markers, first_id);
         // The skipped nanosecond shows that the markers do not belong to the previous entry.
         self.record_marker(
             TimestampNs(self.state.next_timestamp(now).0 + 1),

@@ -4,7 +4,7 @@
 
 use super::Sequencer;
 use crate::NodeError;
-use controls_state::{AUDIT_INTENTS_SINCE, Action, IntentAction};
+use controls_state::{Action, IntentAction};
 use ledger::{Archive, TimestampNs};
 use state::Command;
 
@@ -13,9 +13,7 @@ const WAITING_BYTES_MAX: usize = 256 << 10;
 
 impl<A: Archive> Sequencer<A> {
     pub(super) fn add_audit_intent(&mut self, now: TimestampNs, intent: &[u8]) -> Result<(), NodeError> {
-        if self.state.rules_version() >= AUDIT_INTENTS_SINCE {
-            self.audit_intents.extend_from_slice(intent);
-        }
+        self.audit_intents.extend_from_slice(intent);
         match self.audit_intents.len() >= WAITING_BYTES_MAX {
             true => self.journal_audit_intents(now),
             false => Ok(()),

@@ -58,8 +58,7 @@ impl<A: Archive> Sequencer<A> {
         };
         let (command, response) = match entry {
             DedicatedEntry::ActivateRules(version) => {
-                self.state.activate_rules(version);
-                self.open_block.draft.set_rules_version(version);
+                self.activate_rules(version);
                 (Command::BeginEpoch, Reply::RulesActivated(version))
             }
             DedicatedEntry::Notarize(command) => (

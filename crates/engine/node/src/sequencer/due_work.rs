@@ -3,7 +3,6 @@
 use super::Sequencer;
 use crate::NodeError;
 use ledger::{ActorId, Archive, CommandBody, TimestampNs};
-use shards::Refusal;
 
 /// Pending transfers released by one command.
 const EXPIRIES_PER_COMMAND: u32 = 8_190;
@@ -25,7 +24,7 @@ impl<A: Archive> Sequencer<A> {
             self.pins.of_schedule = None;
             return Ok(false);
         }
-        if self.state.uses_pins() {
+        if self.state.shards().is_some() {
             return self.apply_due_with_pins(now);
         }
         // Use the timestamp that the command will be assigned.
@@ -33,11 +32,7 @@ impl<A: Archive> Sequencer<A> {
         let body =
             CommandBody::ApplyScheduled(ledger.due_transfers(command_timestamp, SCHEDULED_PER_COMMAND));
         let actor = ActorId(0);
-        let command = ledger::Command { actor, body }.into();
-        if self.state.shard_refusal(&self.history, now, &command)? == Some(Refusal::Busy) {
-            return Ok(false);
-        }
-        self.apply(now, command)?;
+        self.apply(now, ledger::Command { actor, body }.into())?;
         Ok(true)
     }
 

@@ -3,7 +3,7 @@
 use super::Sequencer;
 use crate::SubmitError;
 use controls_state::Refusal;
-use controls_state::privacy::{PROTECTION_SINCE, PrivacyRefusal};
+use controls_state::privacy::PrivacyRefusal;
 use ledger::{AccountId, Archive, TransferFlags};
 use state::Command;
 
@@ -11,10 +11,7 @@ impl<A: Archive> Sequencer<A> {
     /// Rejects a command that voids the closing hold of an erased account. A replay reproduces what was acknowledged.
     pub(super) fn reopening_rejection(&self, command: &Command) -> Option<SubmitError> {
         let privacy = self.state.controls().privacy();
-        if privacy.erasure_count() == 0
-            || self.state.rules_version() < PROTECTION_SINCE
-            || command.origin().is_some()
-        {
+        if privacy.erasure_count() == 0 || command.origin().is_some() {
             return None;
         }
         let is_erased = |id: AccountId| privacy.erasure(id.0).is_some();

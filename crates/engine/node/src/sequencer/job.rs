@@ -33,13 +33,9 @@ pub(super) struct Job {
     /// Once set, no further chain starts.
     pub failure: Option<SubmitError>,
     pub place: Place,
-    /// An owner has rules without pins, so every chain that crosses shards needs votes.
-    pub lacks_pins: bool,
     pub import_lock_holder: Option<u128>,
     /// The accounts and ids of the chains that wait for votes.
     pub undecided: BTreeMap<u128, AttemptId>,
-    /// Whether other entries may have been journaled since the job's last one.
-    pub was_interrupted: bool,
     pub deadline: Option<Instant>,
     pub reply: ReplySender,
 }

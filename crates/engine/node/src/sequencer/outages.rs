@@ -7,24 +7,17 @@ use crate::{NodeError, SubmitError};
 use ledger::{Archive, CommandBody, Transfer};
 use shards::{ShardId, transfer_chains};
 use state::Command;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Default)]
 pub(super) struct Outages {
     pub(super) unreachable: Vec<ShardId>,
-    pub(super) pin_support: BTreeMap<ShardId, bool>,
     rescreen: Option<Arc<PartialRescreen>>,
 }
 
 impl Outages {
     pub(super) fn is_unreachable(&self, peer: ShardId) -> bool {
         self.unreachable.contains(&peer)
-    }
-
-    /// Whether the peer's rules have pins, if that is known.
-    pub(super) fn has_pins(&self, peer: ShardId) -> Option<bool> {
-        self.pin_support.get(&peer).copied()
     }
 }
 
@@ -40,12 +33,10 @@ impl<A: Archive> Sequencer<A> {
     pub(crate) fn observe_outages(&mut self, shared: &SharedState) {
         if self.state.shards().is_some() {
             let outages = Outages {
-                pin_support: shared.outbox.pin_support(),
                 unreachable: shared.outbox.unreachable(),
                 rescreen: shared.gate.partial_rescreen.load_full(),
             };
-            self.cross_shard.may_resume |= outages.unreachable != self.outages.unreachable
-                || outages.pin_support != self.outages.pin_support;
+            self.cross_shard.may_resume |= outages.unreachable != self.outages.unreachable;
             self.outages = outages;
         }
     }

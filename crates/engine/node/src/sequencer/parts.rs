@@ -1,7 +1,7 @@
 //! Commits a request in parts, because other shards must vote on some of its chains.
 //!
-//! Its chains start in order: local and pinned ones as ordinary commands, the others as attempts. From rules version 9,
-//! a chain waits for the undecided ones with which it shares an account or an id.
+//! Its chains start in order: local and pinned ones as ordinary commands, the others as attempts. A chain waits
+//! for the undecided ones with which it shares an account or an id.
 
 use super::job::Job;
 use super::order::{Ticket, keys_of};
@@ -13,7 +13,7 @@ use crate::replay::StepResult;
 use crate::{NodeError, Reply, SubmitError};
 use controls_state::compliance::{Finding, Target};
 use ledger::{AccountId, Archive, CommandBody, TimestampNs, Transfer, TransferFlags, TransferId};
-use shards::{AttemptId, Coverage, PART_MARKS_SINCE, Refusal, RequestId, transfer_chains};
+use shards::{AttemptId, Coverage, Refusal, RequestId, transfer_chains};
 use state::Command;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
@@ -76,10 +76,8 @@ impl<A: Archive> Sequencer<A> {
             screening_revision: self.state.controls().compliance().screening().revision,
             failure: None,
             place: write.place,
-            lacks_pins: false,
             import_lock_holder: write.preconditions.as_ref().and_then(|it| it.import_lock_holder),
             undecided: BTreeMap::new(),
-            was_interrupted: false,
             deadline: write.deadline,
             reply: write.reply,
         };
@@ -113,7 +111,7 @@ impl<A: Archive> Sequencer<A> {
         now: TimestampNs,
         request: Option<RequestId>,
     ) -> Result<(), NodeError> {
-        match request.filter(|_| self.state.rules_version() >= PART_MARKS_SINCE) {
+        match request {
             Some(request) => self
                 .apply(now, shards::Command::EndOfPart(request).into())
                 .map(drop),
@@ -132,7 +130,6 @@ impl<A: Archive> Sequencer<A> {
             .jobs
             .remove(&ticket)
             .expect("a waiting job is stored");
-        job.was_interrupted = true;
         job.undecided
             .retain(|_, it| self.cross_shard.attempts.contains_key(it) && !self.shards().is_finishing(*it));
         let exists = |account: &AccountId| self.state.ledger().account(*account).is_some();
@@ -256,7 +253,7 @@ impl<A: Archive> Sequencer<A> {
     }
 
     fn coverage_in(&self, job: &Job, events: &[Transfer]) -> Result<Coverage, NodeError> {
-        if job.origin.is_some() || job.lacks_pins {
+        if job.origin.is_some() {
             return Ok(Coverage::NeedsVotes);
         }
         Ok(self
@@ -294,16 +291,14 @@ impl<A: Archive> Sequencer<A> {
         )
     }
 
-    /// Pins the accounts of the chains that are left. Returns false if the job must wait.
-    fn renew_pins(&mut self, job: &mut Job) -> Result<bool, NodeError> {
+    /// Pins the accounts of the chains that are left.
+    fn renew_pins(&mut self, job: &mut Job) -> Result<(), NodeError> {
         let rest = job.chains[0].start..job.replies.len();
         job.failure = self.outage_rejection(job, rest.clone())?;
         if job.failure.is_none() && !self.awaits_pins(&job.place.pins) {
-            let pins = self.request_pins_for(&job.request.events[rest])?;
-            job.lacks_pins = pins.is_none();
-            job.place.pins = pins.unwrap_or_default();
+            job.place.pins = self.request_pins_for(&job.request.events[rest])?;
         }
-        Ok(job.lacks_pins)
+        Ok(())
     }
 
     /// Starts the job's next chain, and those that can share its command. Returns false if it must wait.
@@ -335,7 +330,7 @@ impl<A: Archive> Sequencer<A> {
                 job.place.stall_if_exclusive(&job.request.events[positions]);
                 return Ok(false);
             }
-            Need::Pins => return self.renew_pins(job),
+            Need::Pins => return self.renew_pins(job).map(|()| false),
             Need::Nothing => (
                 Command::transfers(job.actor, job.events(positions.clone()), job.is_refund),
                 None,
@@ -346,10 +341,6 @@ impl<A: Archive> Sequencer<A> {
                 (begin, refusal)
             }
         };
-        let needs_resume_step = self.state.uses_pins() && self.state.rules_version() < PART_MARKS_SINCE;
-        if refusal.is_none() && needs_resume_step && std::mem::take(&mut job.was_interrupted) {
-            self.apply_step(now, shards::Command::Resume(job.request.events[0].id).into())?;
-        }
         job.failure = match refusal {
             Some(Refusal::Busy) => return Ok(false),
             Some(refusal) => Some(refusal.into()),
@@ -393,12 +384,10 @@ impl<A: Archive> Sequencer<A> {
                 job.take_answer(positions, answer);
                 return Ok(());
             }
-            if self.state.uses_pins() {
-                let keys = job.request.events[positions.clone()]
-                    .iter()
-                    .flat_map(|it| keys_of(self.state.ledger(), it));
-                job.undecided.extend(keys.map(|key| (key, attempt)));
-            }
+            let keys = job.request.events[positions.clone()]
+                .iter()
+                .flat_map(|it| keys_of(self.state.ledger(), it));
+            job.undecided.extend(keys.map(|key| (key, attempt)));
             attempt
         };
         self.cross_shard.attempts.insert(attempt, (id, positions));

@@ -43,17 +43,13 @@ pub(super) struct Pins {
 }
 
 impl<A: Archive> Sequencer<A> {
-    /// Returns `None` if an owner has older rules, and a handle without pins while that is not known.
-    pub(super) fn request_pins(&mut self, accounts: BTreeSet<AccountId>) -> Option<PinHandle> {
+    pub(super) fn request_pins(&mut self, accounts: BTreeSet<AccountId>) -> PinHandle {
         let peers: BTreeSet<_> = accounts
             .iter()
             .filter_map(|id| self.shards().peer_of(*id))
             .collect();
-        let support = peers.iter().map(|peer| self.outages.has_pins(*peer));
-        match support.min().flatten() {
-            None => return Some(PinHandle::default()),
-            Some(false) => return None,
-            Some(true) => {}
+        if peers.is_empty() {
+            return PinHandle::default();
         }
         let attempt = match self.pins.unsent.last_mut() {
             Some((attempt, others)) if others.len() + accounts.len() <= PINNED_ACCOUNTS_MAX => {
@@ -66,14 +62,14 @@ impl<A: Archive> Sequencer<A> {
                 attempt
             }
         };
-        Some(PinHandle {
+        PinHandle {
             attempt: Some(attempt),
             peers,
-        })
+        }
     }
 
     /// Like [`Self::request_pins`], for new transfers.
-    pub(super) fn request_pins_for(&mut self, events: &[Transfer]) -> Result<Option<PinHandle>, NodeError> {
+    pub(super) fn request_pins_for(&mut self, events: &[Transfer]) -> Result<PinHandle, NodeError> {
         let accounts = self
             .shards()
             .accounts_to_pin(self.state.ledger(), &self.history, events)?;
@@ -90,7 +86,7 @@ impl<A: Archive> Sequencer<A> {
 
     /// Journals the new pins, and ends those without a handle, which include those of an earlier writer.
     pub(super) fn journal_pins(&mut self, now: TimestampNs) -> Result<(), NodeError> {
-        if !self.state.uses_pins() || self.is_committing() || self.open_block_is_closed {
+        if self.state.shards().is_none() || self.is_committing() || self.open_block_is_closed {
             return Ok(());
         }
         self.pins.sent.retain(|it| Arc::strong_count(it) > 1);
@@ -122,22 +118,18 @@ impl<A: Archive> Sequencer<A> {
         if self.needs_unreachable_shard(transfers_in(command))? {
             return Ok(Some(Route::InParts));
         }
-        let requested = match self.state.coverage(&self.history, pins.since(), command)? {
+        *pins = match self.state.coverage(&self.history, pins.since(), command)? {
             Coverage::Covered => return Ok(Some(Route::Pinned)),
-            Coverage::NeedsVotes | Coverage::Refused => None,
+            Coverage::NeedsVotes | Coverage::Refused => return Ok(Some(Route::InParts)),
             Coverage::NeedsPins => match command.ledger_body() {
                 Some(CommandBody::ApplyScheduled(due)) => self.request_pins_of_payees(&due.events),
                 _ => self.request_pins_for(transfers_in(command))?,
             },
         };
-        let Some(requested) = requested else {
-            return Ok(Some(Route::InParts));
-        };
-        *pins = requested;
         Ok(None)
     }
 
-    fn request_pins_of_payees(&mut self, due: &[Transfer]) -> Option<PinHandle> {
+    fn request_pins_of_payees(&mut self, due: &[Transfer]) -> PinHandle {
         let payees = due.iter().map(|it| it.credit_account_id);
         self.request_pins(payees.filter(|id| !self.state.owns(id.0)).collect())
     }
@@ -177,9 +169,7 @@ impl<A: Archive> Sequencer<A> {
         let since = pins.as_ref().map_or(AttemptId::MAX, PinHandle::since);
         let can_run = |it: &Transfer| {
             self.shards().peer_of(it.credit_account_id).is_none_or(|peer| {
-                !self.outages.is_unreachable(peer)
-                    && self.outages.has_pins(peer) != Some(false)
-                    && !self.awaits_rescreen(std::slice::from_ref(it))
+                !self.outages.is_unreachable(peer) && !self.awaits_rescreen(std::slice::from_ref(it))
             })
         };
         let mut due = self
@@ -199,7 +189,7 @@ impl<A: Archive> Sequencer<A> {
                 .count(),
         };
         if count == 0 && pins.is_none() && !due.events.is_empty() {
-            self.pins.of_schedule = self.request_pins_of_payees(&due.events);
+            self.pins.of_schedule = Some(self.request_pins_of_payees(&due.events));
             return Ok(false);
         }
         let is_usable = |it| fails(it) || self.state.covers_due(&self.history, since, it);

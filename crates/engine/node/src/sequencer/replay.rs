@@ -44,10 +44,7 @@ impl<A: Archive> Sequencer<A> {
         place: Place,
     ) -> Result<(), NodeError> {
         let recovery = self.state.controls().recovery();
-        if !recovery.is_replaying()
-            || recovery.is_paused()
-            || self.state.rules_version() < ledger::RECOVERY_SINCE
-        {
+        if !recovery.is_replaying() || recovery.is_paused() {
             reply.send(Err(SubmitError::SHARD_UNAVAILABLE));
             return Ok(());
         }

@@ -61,9 +61,8 @@ impl<A: Archive> Sequencer<A> {
             }
         }
         if !has_room {
-            let has_rules = self.state.rules_version() >= controls_state::REVIEWS_SINCE;
             // A freeze needs its case, but a payment can be refused without one.
-            if !hits.holders.is_empty() || !has_rules && !hits.payments.is_empty() {
+            if !hits.holders.is_empty() {
                 return Ok(Err(SubmitError::ScreeningUnavailable));
             }
             hits.payments.iter_mut().for_each(|it| it.key.clear());

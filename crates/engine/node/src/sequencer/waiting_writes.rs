@@ -48,7 +48,7 @@ fn event_count(command: &Command) -> usize {
 
 impl<A: Archive> Sequencer<A> {
     fn footprint_of(&self, command: &Command) -> Option<Footprint> {
-        let is_ordered = self.state.uses_pins() && command.origin().is_none();
+        let is_ordered = self.state.shards().is_some() && command.origin().is_none();
         Footprint::new(
             self.state.ledger(),
             command.ledger_command().filter(|_| is_ordered)?,
@@ -148,9 +148,7 @@ impl<A: Archive> Sequencer<A> {
         if place.is_stalled {
             place.pins = PinHandle::default();
         } else if was_stalled {
-            place.pins = self
-                .request_pins_for(transfers_in(&write.command))?
-                .unwrap_or_default();
+            place.pins = self.request_pins_for(transfers_in(&write.command))?;
         }
         Ok(false)
     }

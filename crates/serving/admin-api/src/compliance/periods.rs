@@ -19,9 +19,7 @@ use api_types::compliance::periods::{
 };
 use api_types::values::{Decimal, Uint64};
 use compliance_jobs::{ClosedLedger, ClosedLine, DatedBooks};
-use controls_state::compliance::{
-    ACCOUNTING_SINCE, ClosedDays, ComplianceRefusal, ComplianceSetting, Period,
-};
+use controls_state::compliance::{ClosedDays, ComplianceRefusal, ComplianceSetting, Period};
 use gateway::{Permission, action};
 use jiff::civil::Date;
 use ledger::TimestampNs;
@@ -205,21 +203,16 @@ async fn checklist(state: ApiState, call: Call, input: Input) -> RestResult<Clos
     json_response(&close_checklist::read(&state, &call, cutoff).await?)
 }
 
-/// `None` while a node may lack the rules that seal a period.
-fn closed_days(state: &ApiState, cutoff: u64) -> Result<Option<ClosedDays>, ApiError> {
+fn closed_days(state: &ApiState, cutoff: u64) -> Result<ClosedDays, ApiError> {
     let (calendar, end) = (
         state.gateway.reads.accounting_calendar()?,
         TimestampNs(cutoff - 1),
     );
-    let days = ClosedDays {
+    Ok(ClosedDays {
         time_zone: time_zone::name_at(state, &calendar, end)?,
         utc_offset_s: calendar.offset_at(end),
         last_day: calendar.day_at(end).to_string(),
-    };
-    Ok(state
-        .gateway
-        .all_nodes_have_rules(ACCOUNTING_SINCE)
-        .then_some(days))
+    })
 }
 
 async fn close(state: ApiState, call: Call, mut input: Input<ClosePeriod>) -> RestResult<ClosedPeriod> {
@@ -245,7 +238,7 @@ async fn close(state: ApiState, call: Call, mut input: Input<ClosePeriod>) -> Re
             .filter(|text| *text != "now")
             .unwrap_or_default();
         let name = period.name.map_or_else(|| default_name.to_owned(), |name| name.0);
-        let days = closed_days(&state, cutoff)?;
+        let days = Some(closed_days(&state, cutoff)?);
         gateway
             .controls
             .set_compliance(
@@ -253,7 +246,7 @@ async fn close(state: ApiState, call: Call, mut input: Input<ClosePeriod>) -> Re
                 ComplianceSetting::ClosePeriod {
                     cutoff,
                     name,
-                    figures: figures.filter(|_| days.is_some()),
+                    figures,
                     days,
                 },
             )

@@ -434,7 +434,6 @@ async fn decide(
         .gateway
         .check_for_card_number("note", record.note().unwrap_or_default())?;
     let service = state.gateway.controls.compliance_service(call.auth_request())?;
-    service.check_record_version(&record)?;
     within(call, service.check_growth(account, record.clone())).await?;
     let (action, attachment) = service.reconciliation_command(account, &record);
     drop(record);

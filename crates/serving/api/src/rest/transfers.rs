@@ -22,7 +22,7 @@ use api_types::transfers::{BookingStatus, HoldState as State};
 use api_types::values::{Decimal, Id, Metadata};
 use axum::http::{HeaderMap, StatusCode};
 use gateway::action::{self, PUT_TRANSFER};
-use gateway::{FollowUp, HoldState, KeyScope, PaymentText, Permission, RequestKey, TransactionResult};
+use gateway::{FollowUp, HoldState, KeyScope, PaymentText, Permission, TransactionResult};
 use ledger::{
     Amount, CreateTransferResult, TransactionOutcome, Transfer, TransferFlags, TransferId, TransferReply,
 };
@@ -119,7 +119,6 @@ async fn put_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>
     let key = state
         .request_key(&call, &input.headers, (RequestKind::Transfers, 1))
         .await?;
-    let key = key.map(RequestKey::on_any_shard);
     let results = gateway
         .writes
         .create_transfers(call.auth_request(), events, key.as_ref(), None)

@@ -53,7 +53,7 @@ impl ApiState {
     pub(crate) async fn report_failures(&self) -> anyhow::Result<()> {
         let state = self.clone();
         let pending = tokio::task::spawn_blocking(move || state.gateway.poll_failures()).await?;
-        if self.config.is_read_only || !self.gateway.can_journal_failures() {
+        if self.config.is_read_only {
             return Ok(());
         }
         for (failure, observed_at) in pending {

@@ -334,7 +334,7 @@ impl Controls {
             _ => None,
         };
         let approval = Action::Approve {
-            is_logged: self.node.rules_version() >= controls_state::compliance::ACCOUNTING_SINCE,
+            is_logged: true,
             proposal: id,
             hash,
             session: session_id(request.caller),

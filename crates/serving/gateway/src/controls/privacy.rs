@@ -2,7 +2,7 @@
 //! books.
 
 use crate::{AuthError, Controls, Request};
-use controls_state::privacy::{PROTECTION_SINCE, PrivacyAction, PrivacySetting};
+use controls_state::privacy::{PrivacyAction, PrivacySetting};
 use controls_state::{Action, Setting};
 use evidence::record::SubjectKind;
 use privacy::{Person, Selection, Service};
@@ -32,7 +32,6 @@ impl Controls {
         self.require_all_books(request)?;
         if let PrivacyAction::PlaceHold { hold, .. } = &action {
             self.note_owner(request, hold.owner).await;
-            self.prefer_rules(PROTECTION_SINCE)?;
         }
         self.act(request, Action::Privacy(action)).await.map(drop)
     }
@@ -40,9 +39,6 @@ impl Controls {
     /// Changes a data protection setting. While approval is on, the change becomes a proposal.
     pub async fn set_privacy(&self, request: Request<'_>, setting: PrivacySetting) -> Result<(), AuthError> {
         self.require_all_books(request)?;
-        if matches!(setting, PrivacySetting::Erase { .. }) {
-            self.prefer_rules(PROTECTION_SINCE)?;
-        }
         if let PrivacySetting::ReleaseHold(name) = &setting {
             let controls = self.node.controls();
             let hold = controls.privacy().holds().find(|(it, _)| *it == name);
@@ -59,7 +55,6 @@ impl Controls {
         replaces_lost_keys: bool,
     ) -> Result<(), AuthError> {
         let service = self.privacy_service(request)?;
-        self.require_rules(ledger::PRIVACY_SINCE)?;
         let _enabling = self.enabling_privacy.lock().await;
         match self
             .await_read(request.deadline, service.prepare_keys(replaces_lost_keys))

@@ -8,7 +8,7 @@ use crate::name_screening::{holder, payment_subjects};
 use crate::{AuthError, Controls, Request};
 use boxed_async::boxed;
 use compliance_jobs::{AccountingCalendar, Subject};
-use controls_state::compliance::{ACCOUNTING_SINCE, ComplianceAction, Target};
+use controls_state::compliance::{ComplianceAction, Target};
 use controls_state::recovery::{Rebooking, RecoveryAction, ReplayList};
 use controls_state::{Action, Refusal, Setting};
 use evidence::record::SubjectKind;
@@ -216,9 +216,6 @@ impl Controls {
                     .map(|(it, at)| (it.id, TimestampNs(at))),
             );
         }
-        if !self.all_nodes_have_rules(ACCOUNTING_SINCE) {
-            return Ok(());
-        }
         for booked in booked.chunks(ledger::EVENTS_PER_REQUEST_MAX) {
             let ids = booked.iter().map(|(id, _)| *id).collect();
             let mut list = Vec::new();
@@ -243,7 +240,6 @@ impl Controls {
             else {
                 continue;
             };
-            self.require_rules(ACCOUNTING_SINCE)?;
             let action = Action::Recovery(RecoveryAction::RecordRebooking(Rebooking {
                 earliest,
                 latest,

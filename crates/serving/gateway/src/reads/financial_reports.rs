@@ -17,9 +17,6 @@ use ledger::{
 use node::ReadError;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// Before this rules version, another shard may run a release that cannot list its late copies.
-const SHARDED_REPORTS_SINCE: u32 = 9;
-
 /// A page of accounts ends after this many readable ones, even if too few of them had entries.
 const ACCOUNTS_PER_PAGE_MAX: usize = 5_000;
 
@@ -166,14 +163,6 @@ impl Reads {
         self.read_filter(request, Some(&GET_ACCOUNT_BALANCE))
     }
 
-    /// Even a standalone node refuses instead of activating the rules, because a report must not prevent a rollback.
-    fn require_late_copies(&self) -> Result<(), AuthError> {
-        if self.node.placement().is_some() && self.node.rules_version() < SHARDED_REPORTS_SINCE {
-            return Err(AuthError::RulesNotActive);
-        }
-        Ok(())
-    }
-
     pub(crate) fn dated_books(&self) -> Result<DatedBooks<'_>, AuthError> {
         Ok(self.compliance.dated_books(self.accounting_calendar()?))
     }
@@ -257,7 +246,6 @@ impl Reads {
         {
             return Ok(sealed);
         }
-        self.require_late_copies()?;
         let (accounts, filter) = (books.accounts_at(ledger, cut).await?, filter.clone());
         let sum = move || Ok(sum_by_code(accounts.iter().filter(|it| filter.shows_account(it))));
         Ok(node::run_query(sum).await?)
@@ -304,7 +292,6 @@ impl Reads {
         if cut.0 == 0 {
             return Ok(late);
         }
-        self.require_late_copies()?;
         for (account, copy) in self.node.late_copies(cut).await? {
             late.entry(account)
                 .or_default()

@@ -9,7 +9,7 @@ use ledger::{Account, AccountId};
 use node::replay::StepResult;
 use node::{RequestBody, SubmitError};
 use payment_model::{AccountNumber, AccountRef, account_names, is_opened_by_import};
-use records::{ACCOUNT_NUMBERS_SINCE, NumberEntry};
+use records::NumberEntry;
 
 /// Why an account was not given a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -185,7 +185,6 @@ impl Writes {
         entry: NumberEntry,
         twin: Option<AccountId>,
     ) -> Result<Result<(), NumberRefusal>, AuthError> {
-        self.require_rules(ACCOUNT_NUMBERS_SINCE)?;
         let (account, hash) = (entry.account, entry.hash);
         let body = RequestBody::PutDocuments(vec![entry.into_document()]);
         let conditions = node::Preconditions {

@@ -115,6 +115,6 @@ impl Writes {
             .or(Err(AuthError::Forbidden(
                 "a closing entry needs the permission close_books",
             )))?;
-        self.require_rules(controls_state::compliance::ACCOUNTING_SINCE)
+        Ok(())
     }
 }

@@ -7,8 +7,6 @@ use ledger::{CommandBody, TransferId};
 use node::{IdempotencyMarkers, Preconditions, ReadError, RequestBody};
 use payment_model::{StoredTransfer, cancellation_marker};
 
-/// The first rules version that records these markers.
-const MARKERS_SINCE: u32 = 9;
 const MARKERS_IN_FLIGHT_MAX: usize = 64;
 
 /// A claim uses up two ids. This choice of the second tells a marker from the claim of a key.
@@ -23,10 +21,7 @@ impl Writes {
         request: Request<'_>,
         ids: &[TransferId],
     ) -> Result<(), AuthError> {
-        let (actor, rules_version) = (request.caller.actor_id(), self.node.rules_version());
-        if rules_version < MARKERS_SINCE {
-            return Ok(());
-        }
+        let actor = request.caller.actor_id();
         let lookup = self.node.lookup_scheduled(ids.to_vec());
         let scheduled = match self.await_read(request.deadline, lookup).await {
             // Unreadable text must not keep a payment from being stopped.
@@ -55,7 +50,7 @@ impl Writes {
                     key,
                     request: TransferId(companion_id(key)),
                 };
-                let claim = node::claim_command(actor, &markers, Some(view.transfer.id), rules_version);
+                let claim = node::claim_command(actor, &markers, Some(view.transfer.id));
                 let CommandBody::CreateTransfers(events) = claim.body else {
                     return Err(AuthError::Internal);
                 };

@@ -9,8 +9,7 @@ use crate::{
 };
 use boxed_async::boxed;
 use ledger::{
-    Balances, CreateTransferResult, RENEWALS_SINCE, TimestampNs, TransactionOutcome, Transfer, TransferId,
-    TransferReply,
+    Balances, CreateTransferResult, TimestampNs, TransactionOutcome, Transfer, TransferId, TransferReply,
 };
 use node::{SubmitError, TransferRecord};
 
@@ -215,13 +214,10 @@ impl Writes {
     }
 
     fn build_hold_chain(&self, asked: &HoldRequest<'_>, chain: &HoldChain) -> Result<Payments, AuthError> {
-        if !chain.renewals.is_empty() {
-            self.require_rules(RENEWALS_SINCE)?;
-        }
         let FollowUp { id, text, .. } = asked.follow_up;
         let mut events = self.build_transaction(Some(*id), chain.transfers.clone(), text)?;
         for (index, mark) in &chain.renewals {
-            // Under these rules, every leg has a header.
+            // Every leg has a header.
             let header = &mut events.stored.metadata[*index].sealed;
             *header = mark.prepend_to(header);
         }

@@ -25,7 +25,6 @@ const ANONYMOUS: ActorId = ActorId(0);
 pub struct RequestKey {
     client: ActorId,
     key_bytes: Vec<u8>,
-    pub(crate) allows_any_shard: bool,
     /// What the markers describe, if the transfers depend on earlier follow-ups and not only on the request.
     pub(crate) marked_request: Option<Box<Write>>,
     /// For a payment file, whose batches all share these markers.
@@ -53,18 +52,8 @@ impl RequestKey {
         Self {
             client: request.caller.actor_id(),
             key_bytes: [&*keys::unquoted(header_value), suffix.as_bytes()].concat(),
-            allows_any_shard: true,
             marked_request: None,
             file_markers: None,
-        }
-    }
-
-    /// Lets the request use ids of an added shard even before rules version 9.
-    #[must_use]
-    pub fn on_any_shard(self) -> Self {
-        Self {
-            allows_any_shard: true,
-            ..self
         }
     }
 
@@ -139,7 +128,6 @@ impl Writes {
         let new_key = |client, key_bytes: &[u8]| RequestKey {
             client,
             key_bytes: key_bytes.to_vec(),
-            allows_any_shard: false,
             marked_request: None,
             file_markers: None,
         };
@@ -286,8 +274,7 @@ impl Writes {
         markers: IdempotencyMarkers,
         transfers: &[Transfer],
     ) -> Result<(), AuthError> {
-        let rules_version = self.node.rules_version();
-        if node::fails_validation(transfers, rules_version) {
+        if node::fails_validation(transfers) {
             let is_used = self.node.any_transfer_used(vec![markers.key]);
             if !self.await_read(request.deadline, is_used).await? {
                 return Ok(());
@@ -302,7 +289,7 @@ impl Writes {
                 .rev()
                 .skip(1)
                 .all(|it| it.flags.contains(TransferFlags::LINKED));
-        if names_every_chain || rules_version < node::CLAIMS_SINCE {
+        if names_every_chain {
             return Ok(());
         }
         for events in node::claim_extensions(&markers, transfers) {
@@ -322,7 +309,7 @@ impl Writes {
         first_id: Option<TransferId>,
     ) -> Result<(), AuthError> {
         let actor = request.caller.actor_id();
-        let claim = node::claim_command(actor, &markers, first_id, self.node.rules_version());
+        let claim = node::claim_command(actor, &markers, first_id);
         let CommandBody::CreateTransfers(events) = claim.body else {
             return Err(AuthError::Internal);
         };

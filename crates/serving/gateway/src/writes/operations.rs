@@ -330,9 +330,7 @@ impl Writes {
             .execute_write(request, write.clone(), options_with(Some(markers)))
             .await
         {
-            Err(AuthError::Submit(SubmitError::NotAcrossShards(NotAcrossShards::FirstShardOnly)))
-                if key.allows_any_shard || self.node.rules_version() >= node::CLAIMS_SINCE =>
-            {
+            Err(AuthError::Submit(SubmitError::NotAcrossShards(NotAcrossShards::FirstShardOnly))) => {
                 match Box::pin(self.claim_key_for_write(request, key, markers, write.transfers())).await {
                     Ok(()) => Box::pin(self.execute_write(request, write.clone(), options_with(None))).await,
                     Err(error) => Err(error),

@@ -9,8 +9,7 @@ use crate::{AuthError, Payments, Writes};
 use boxed_async::boxed;
 use foldhash::{HashMap, HashSet};
 use ledger::envelope::PartyChange;
-use ledger::{EventMetadata, PARTIES_SINCE, Transfer, TransferFlags, TransferId};
-use node::TransferRecord;
+use ledger::{EventMetadata, Transfer, TransferFlags, TransferId};
 use payment_view::{Ancestry, Fields, Role};
 use std::time::Instant;
 
@@ -137,8 +136,7 @@ impl Writes {
                 changes_party(&Fields::parse(json), json, &Fields::default())
             })
         });
-        let has_rules = self.node.rules_version() >= PARTIES_SINCE;
-        if named.is_empty() || !has_rules && !self.judges_party_changes(is_refund) {
+        if named.is_empty() {
             return Ok(Vec::new());
         }
         let mut holds = self.look_up_holds(deadline, &payments.events).await?;
@@ -157,31 +155,11 @@ impl Writes {
         }
         named.retain(|it| is_refund || holds.resolved_by(&payments.events[it.index]).is_some());
         retain_changed(&mut named, &originals, payments, &holds);
-        if !has_rules {
-            // A retry must get its result under the rules that booked it.
-            let ids: Vec<TransferId> = named.iter().map(|it| payments.events[it.index].id).collect();
-            if !self
-                .transfer_records(deadline, &ids)
-                .await?
-                .contains(&TransferRecord::Unused)
-            {
-                return Ok(holds.unused_ids);
-            }
-            self.require_rules(PARTIES_SINCE)?;
-        }
         for Successor { index, .. } in named {
             let effect = holds.effective_transfer(&payments.events[index]);
             mark(&mut payments.stored.metadata, index as u32, &effect);
         }
         Ok(holds.unused_ids)
-    }
-
-    /// Whether a control is on that would skip the transfer without its mark. Screening reads every text.
-    fn judges_party_changes(&self, is_refund: bool) -> bool {
-        match is_refund {
-            true => self.node.controls().compliance().monitoring().is_some(),
-            false => self.has_amount_rules(),
-        }
     }
 
     /// What each stored original passes on, as far as the filters show it.

@@ -8,10 +8,7 @@ use crate::{Action, AuthError, Filtered, Request, Writes};
 use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use foldhash::{HashMap, HashSet};
-use ledger::{
-    Account, AccountId, CreateTransferResult, EVENTS_PER_REQUEST_MAX, SCHEDULED_SINCE, TransferFlags,
-    TransferReply,
-};
+use ledger::{Account, AccountId, CreateTransferResult, EVENTS_PER_REQUEST_MAX, TransferReply};
 
 /// What a chain of transfers would do.
 #[derive(Debug)]
@@ -70,13 +67,6 @@ impl Writes {
                 return Err(AuthError::NotAllowed(request.action.name));
             }
         }
-        if transfers
-            .iter()
-            .any(|transfer| transfer.flags.contains(TransferFlags::SCHEDULED))
-        {
-            self.require_rules(SCHEDULED_SINCE)?;
-        }
-        self.require_rules_for_references(&chain.metadata)?;
         self.require_readable_transfers(deadline, booked_by, &chain)
             .await?;
         let preview = self.node.preview(request.caller.actor_id(), chain.stored);

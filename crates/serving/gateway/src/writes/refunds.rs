@@ -10,11 +10,10 @@ use crate::{AuthError, FollowUp, Portion, Request, TransactionResult, TransferRe
 use boxed_async::boxed;
 use controls_state::accounting_dates::is_closing_entry;
 use ledger::{
-    Amount, CreateTransferResult, RECORDS_SINCE, TimestampNs, TransactionOutcome, Transfer, TransferFlags,
-    TransferId,
+    Amount, CreateTransferResult, TimestampNs, TransactionOutcome, Transfer, TransferFlags, TransferId,
 };
 use node::{SubmitError, TransferRecord};
-use records::{DATED_REFUNDS_SINCE, Records, RefundRefusal};
+use records::{Records, RefundRefusal};
 use std::collections::{HashMap, HashSet};
 
 fn not_refundable() -> AuthError {
@@ -281,7 +280,6 @@ impl Writes {
         asked: RefundRequest<'_>,
     ) -> Result<TransactionResult, AuthError> {
         let follow_up = asked.follow_up;
-        self.require_rules(RECORDS_SINCE)?;
         if follow_up.accounting_date.is_none() && plan.originals.iter().any(is_closing_entry) {
             return Err(AuthError::invalid_field(
                 "/accounting_date",
@@ -289,7 +287,6 @@ impl Writes {
             ));
         }
         if let Some(date) = follow_up.accounting_date {
-            self.require_rules(DATED_REFUNDS_SINCE)?;
             let last_posted = plan.originals.iter().rfind(|it| records::is_refundable(it));
             let original = last_posted.unwrap_or(&plan.originals[0]);
             Box::pin(self.require_not_before(request, date, original, plan.ids[0])).await?;

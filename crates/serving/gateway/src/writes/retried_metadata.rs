@@ -6,7 +6,6 @@
 
 use crate::accounts::account_ids;
 use crate::{AuthError, Payments, Write, Writes};
-use ledger::envelope::HEADERS_SINCE;
 use ledger::{
     Account, AccountId, AccountReply, CreateAccountResult, CreateTransferResult, EncryptedMetadata,
     EventMetadata, Events, TimestampNs, TransferId, TransferReply,
@@ -274,11 +273,7 @@ impl Writes {
     /// The request in the form from which its idempotency markers are computed.
     pub(crate) fn canonical_request(&self, write: &Write) -> Result<Write, AuthError> {
         let texts = self.decrypted_texts(write)?;
-        // Under earlier rules, the retry may reach a node that does not know the normalized form.
-        let plaintexts = match self.node.rules_version() >= HEADERS_SINCE {
-            true => in_form(&texts, normalized),
-            false => in_form(&texts, canonical),
-        };
+        let plaintexts = in_form(&texts, normalized);
         Ok(write.with_metadata(self.node.encrypt_all_metadata(&plaintexts)))
     }
 

@@ -7,9 +7,9 @@ use crate::{AuthError, Request, Writes};
 use boxed_async::boxed;
 use compliance_jobs::FINDINGS_PER_COMMAND;
 use controls_state::compliance::{ComplianceAction, Finding};
-use controls_state::{Action, Proposal, ProposalStatus, REVIEWS_SINCE, Reason, WaitKind};
+use controls_state::{Action, Proposal, ProposalStatus, Reason, WaitKind};
 use ledger::{Events, Transfer, TransferId};
-use node::{Preconditions, Proposer, RequestBody, SubmitError, TransferRecord};
+use node::{Preconditions, RequestBody, SubmitError, TransferRecord};
 use std::collections::BTreeSet;
 
 fn waits_as(proposal: u64) -> SubmitError {
@@ -30,19 +30,6 @@ pub(crate) fn without_reason(error: AuthError) -> AuthError {
 }
 
 impl Writes {
-    /// The proposer of transfers whose sender has opted in, and which have no hit.
-    pub(crate) fn undisclosed_proposer(&self, request: Request<'_>) -> Proposer {
-        let has_rules = self.node.rules_version() >= REVIEWS_SINCE;
-        proposer_of(
-            request.caller,
-            if has_rules {
-                WaitKind::UndisclosedApproval
-            } else {
-                WaitKind::Approval
-            },
-        )
-    }
-
     /// Fails with the number of the request's proposal if it now waits. Otherwise the request continues, and its hits refuse their payments.
     #[boxed]
     pub(crate) async fn hold_for_review(
@@ -54,10 +41,7 @@ impl Writes {
     ) -> Result<(), AuthError> {
         let findings = waiting_findings(&self.node, findings);
         let findings = self.await_read(request.deadline, findings).await?;
-        if findings.is_empty()
-            || !node::has_room_for_cases(self.node.controls().compliance(), &findings)
-            || self.require_rules(REVIEWS_SINCE).is_err()
-        {
+        if findings.is_empty() || !node::has_room_for_cases(self.node.controls().compliance(), &findings) {
             return Ok(());
         }
         if let Some(markers) = options.markers {

@@ -3,6 +3,7 @@
 use crate::accounts::{ledger_event, new_account_event};
 use crate::action::CREATE_TRANSFERS;
 use crate::authorizer::Permissions;
+use crate::control_commands::proposer_of;
 use crate::name_screening::{holder, needs_approval, payment_subjects};
 use crate::probed::has_only_probe_ids;
 use crate::writes::effects::Decision;
@@ -10,8 +11,9 @@ use crate::writes::operations::{Progress, ResultRestriction, WriteOptions};
 use crate::writes::retried_metadata::RequestMetadata;
 use crate::writes::reviews::without_reason;
 use crate::{Action, AuthError, PendingWrite, Request, Write, Writes};
+use controls_state::WaitKind;
 use controls_state::compliance::Finding;
-use ledger::{ACCEPTANCE_ORDER_SINCE, Events, SCHEDULED_SINCE, TransferFlags};
+use ledger::Events;
 use node::{Preconditions, Screened, SubmitError};
 use std::time::Instant;
 
@@ -242,15 +244,7 @@ impl<'a> Admission<'a> {
         if write.has_metadata() {
             Box::pin(writes.require_readable_metadata(self.request.deadline, self.action, write)).await?;
         }
-        if write
-            .transfers()
-            .iter()
-            .any(|it| it.flags.contains(TransferFlags::SCHEDULED))
-        {
-            writes.require_rules(SCHEDULED_SINCE)?;
-            writes.prefer_rules(ACCEPTANCE_ORDER_SINCE)?;
-        }
-        writes.require_rules_for_references(write.metadata())
+        Ok(())
     }
 
     /// Searches the sanctions lists. The sequencer refuses what was hit.
@@ -307,7 +301,7 @@ impl<'a> Admission<'a> {
         } = self.options;
         let may_wait = self.may_wait();
         let preconditions = Preconditions {
-            proposer: may_wait.then(|| writes.undisclosed_proposer(request)),
+            proposer: may_wait.then(|| proposer_of(request.caller, WaitKind::UndisclosedApproval)),
             markers,
             import_lock_holder,
             ..std::mem::take(&mut self.preconditions)

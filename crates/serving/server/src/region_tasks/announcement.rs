@@ -2,7 +2,7 @@
 
 use super::{Etcds, FailureLog};
 use anyhow::Result;
-use controls_state::recovery::{ANNOUNCEMENTS_SINCE, Gap, GapCause, RecoveryAction};
+use controls_state::recovery::{Gap, GapCause, RecoveryAction};
 use node::{Node, Request, RequestBody};
 use regions::{Failover, FailoverKind};
 use runtime::tasks::{BackgroundTask, NextRun, Shutdown};
@@ -27,10 +27,7 @@ impl AnnouncementTask {
             .as_ref()
             .and_then(|(record, _)| record.failovers.last())
             .and_then(unsalvaged_gap);
-        let is_due = |gap: &Gap| {
-            !self.node.controls().recovery().has_announced(gap.id)
-                && self.node.rules_version() >= ANNOUNCEMENTS_SINCE
-        };
+        let is_due = |gap: &Gap| !self.node.controls().recovery().has_announced(gap.id);
         if let Some(gap) = gap.filter(is_due) {
             let action = controls_state::Action::Recovery(RecoveryAction::AnnounceGap(Box::new(gap)));
             let reply = self.node.submit(Request {

@@ -215,6 +215,15 @@ fn verify(data: &Path) -> Value {
     .unwrap()
 }
 
+#[track_caller]
+fn assert_serves_at_least_the_floor(node: &Client) {
+    let version = node.get("/status")["rules_version"].as_u64().unwrap();
+    assert!(
+        version >= u64::from(ledger::RULES_FLOOR),
+        "rules version {version}"
+    );
+}
+
 /// Books one more transfer, twice.
 fn assert_accepts_writes(node: &Client) {
     let transfer = json!({ "id": 77_000_001, "debit_account_id": 1, "credit_account_id": 2, "amount": 1, "ledger": 978, "code": 1 });

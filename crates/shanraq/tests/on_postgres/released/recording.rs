@@ -1,6 +1,9 @@
 //! A fresh copy of a released ledger, with the requests and responses that the release recorded for it.
 
-use super::{OLD_DATA, Release, assert_matches_recorded, items, mismatch, text, verify, write_secret};
+use super::{
+    OLD_DATA, Release, assert_matches_recorded, assert_serves_at_least_the_floor, items, mismatch, text,
+    verify, write_secret,
+};
 use harness::binary::{CommandOutput, shanraq};
 use harness::client::Client;
 use harness::endpoint::Endpoint;
@@ -136,6 +139,7 @@ url = 'file://{}'
         {
             self.assert_response(&node, request);
         }
+        assert_serves_at_least_the_floor(&self.user(&node, "admin"));
         node
     }
 
@@ -144,6 +148,7 @@ url = 'file://{}'
         for request in items(&self.expected["requests"]) {
             self.assert_response(node, request);
         }
+        assert_serves_at_least_the_floor(&self.user(node, "admin"));
     }
 
     /// Repeats one request, unless what it asks about has expired since it was recorded.

@@ -1,17 +1,49 @@
 //! Compatibility with release 790cf8f: a data directory, and a journal in PostgreSQL with its projection.
 
 use super::{
-    Release, assert_accepts_writes, assert_matches_recorded, assert_projection_catches_up, assert_table,
-    verify,
+    Release, assert_accepts_writes, assert_matches_recorded, assert_projection_catches_up,
+    assert_serves_at_least_the_floor, assert_table, items, verify,
 };
 use harness::node::Node;
 use serde_json::{Value, json};
 
 const RELEASE: Release = Release("790cf8f");
 
+/// That release recorded no writes, so this sends its plain transfers and holds again.
+fn assert_retries_book_nothing(node: &Node, expected: &Value) {
+    const REQUEST_FIELDS: [&str; 11] = [
+        "id",
+        "debit_account_id",
+        "credit_account_id",
+        "amount",
+        "user_data_128",
+        "user_data_64",
+        "user_data_32",
+        "timeout",
+        "ledger",
+        "code",
+        "flags",
+    ];
+    let mut retries = Vec::new();
+    for stored in items(&expected["transfers"]["transfers"]) {
+        if items(&stored["flags"]).iter().all(|flag| flag == "pending") {
+            let mut retry = stored.as_object().unwrap().clone();
+            retry.retain(|name, _| name == "metadata" || REQUEST_FIELDS.contains(&name.as_str()));
+            retries.push(retry);
+        }
+    }
+    let response = node.call("POST", "/v1/transfers", &json!({ "transfers": retries }));
+    assert_eq!(items(&response["results"]).len(), 341);
+    for result in items(&response["results"]) {
+        assert_eq!(result["result"], "exists", "{result}");
+    }
+}
+
 /// Repeats every request that was recorded from the release.
 fn assert_recorded_responses(node: &Node) {
     let expected: Value = RELEASE.read_json("expected.json.gz");
+    assert_retries_book_nothing(node, &expected);
+    assert_serves_at_least_the_floor(node);
     for (kind, path) in [
         ("accounts", "/v1/accounts/lookup"),
         ("transfers", "/v1/transfers/lookup"),

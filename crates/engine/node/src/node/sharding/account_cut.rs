@@ -11,9 +11,6 @@ use ledger::{AccountId, Balances, TimestampNs};
 use shards::ShardId;
 use std::collections::{BTreeSet, HashMap};
 
-/// Before this rules version, another shard may run a release without the call `lookup_accounts_at`.
-const LOOKUP_AT_CUT_SINCE: u32 = 9;
-
 impl Node {
     /// Like [`Node::accounts`], with all totals as of one time. Needs only the shards that own the accounts.
     ///
@@ -32,7 +29,7 @@ impl super::AllShards {
     async fn accounts_at_one_cut(&self, ids: Vec<AccountId>) -> Result<Vec<AccountView>, ReadError> {
         check_id_count(ids.len())?;
         let owners: BTreeSet<ShardId> = ids.iter().map(|id| self.placement.owner(id.0)).collect();
-        if owners.len() < 2 || self.node.rules_version() < LOOKUP_AT_CUT_SINCE {
+        if owners.len() < 2 {
             return self.accounts(ids).await;
         }
         let reads: Vec<_> = owners

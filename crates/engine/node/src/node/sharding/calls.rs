@@ -13,8 +13,8 @@ use crate::{
 use boxed_async::boxed;
 use futures::future::BoxFuture;
 use ledger::{
-    Account, AccountId, ActorId, Control, EncryptedMetadata, Events, LedgerId, TimestampNs, Transfer,
-    TransferId, TransferReply,
+    AccountId, ActorId, Control, EncryptedMetadata, Events, LedgerId, TimestampNs, Transfer, TransferId,
+    TransferReply,
 };
 use shards::codec::{self, Codec};
 use shards::{DecodeError, Envelope, ReceivedEnvelope, ShardId};
@@ -57,7 +57,7 @@ const JOIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// One shard, which may be this node's own.
 #[derive(Clone, Copy)]
 pub(super) struct Target<'a> {
-    pub(super) all: &'a AllShards,
+    all: &'a AllShards,
     shard: ShardId,
 }
 
@@ -217,6 +217,7 @@ macro_rules! reads {
     };
 }
 
+// 11 and 27 are retired.
 reads! {
     1 => accounts(ids: Vec<AccountId>) -> Vec<AccountView>;
     2 => transfers(ids: Vec<TransferId>) -> Vec<TransferView>;
@@ -228,7 +229,6 @@ reads! {
     8 => accounts_until(cut: TimestampNs, query: Query) -> Page<AccountView>;
     9 => balances_at(account: AccountId, times: Vec<TimestampNs>) -> Vec<BalanceAt>;
     10 => totals_at(cut: TimestampNs, ledger: LedgerId) -> LedgerTotals;
-    11 => accounts_at(cut: TimestampNs, ledger: Option<LedgerId>) -> Vec<Account>;
     12 => ledgers() -> Vec<LedgerId>;
     13 => open_holds(account: AccountId, before: TimestampNs, limit: u32) -> Vec<TransferView>;
     14 => hold_resolution(hold: TransferId) -> Option<TransferView>;
@@ -244,7 +244,6 @@ reads! {
     24 => status() -> ShardStatus;
     25 => rows_until(cut: TimestampNs, query: Query) -> Page<(ledger::Row, bool)>;
     26 => all_open_holds() -> Vec<Transfer>;
-    27 => text_census(accounts: std::collections::BTreeSet<AccountId>) -> crate::TextCensus;
     28 => channel_end(peer: ShardId) -> super::rollback::ChannelEnd;
     29 => relations(ids: Vec<TransferId>) -> Vec<super::Relations>;
     30 => chain(id: TransferId) -> Vec<TransferId>;

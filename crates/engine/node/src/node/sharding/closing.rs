@@ -2,7 +2,6 @@
 
 use super::gate::POLL_INTERVAL;
 use super::own_shard::OwnShard;
-use super::surveys::SURVEY_CALLS_SINCE;
 use super::{AllShards, Node};
 use crate::{ReadError, TransferRecord, trial_balance};
 use boxed_async::boxed;
@@ -23,7 +22,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct ClosingTotals {
     /// In order of creation.
     pub accounts: Vec<Account>,
-    /// What only one of two shards had booked. From rules version 9, these are only reservations and expiring holds.
+    /// What only one of two shards had booked: reservations and expiring holds.
     pub in_transit: BTreeMap<LedgerId, Balances>,
 }
 
@@ -132,10 +131,7 @@ impl Node {
             let parts = shards.on_each(|shard| shard.totals_at(cut, ledger)).await?;
             transit.insert(ledger, parts.iter().map(|it| it.other_shards).collect());
         }
-        let copies = match self.rules_version() >= SURVEY_CALLS_SINCE {
-            true => shards.on_each(|shard| shard.late_copies(cut)).await?,
-            false => Vec::new(),
-        };
+        let copies = shards.late_copies(cut).await?;
         Ok(Some(complete(accounts, transit, copies)))
     }
 }
@@ -154,9 +150,6 @@ impl AllShards {
     }
 
     async fn late_copies(&self, cut: TimestampNs) -> Result<Vec<Vec<LateCopy>>, ReadError> {
-        if self.node.rules_version() < SURVEY_CALLS_SINCE {
-            return Err(ReadError::Unavailable);
-        }
         self.on_each(|shard| shard.late_copies(cut)).await
     }
 

@@ -49,8 +49,7 @@ macro_rules! codec_via {
     };
 }
 
-/// Announces the fields that rules version 9 adds to a view. They precede an `Option`, which starts with 0 or 1. A view
-/// without them keeps the encoding that nodes of earlier versions use.
+/// Announces the optional fields of a view. They precede an `Option`, which starts with 0 or 1.
 const EXTENSION_TAG: u8 = 2;
 
 fn write_extension<T: Codec + Default + PartialEq>(fields: &T, out: &mut Vec<u8>) {
@@ -246,7 +245,6 @@ impl Codec for Preconditions {
         self.unused_transfers.write(out);
         write_proposer(self.proposer.as_ref(), out);
         self.screened.write(out);
-        // Without it, the encoding is that of rules version 9.
         self.part_of.iter().for_each(|request| request.write(out));
     }
 

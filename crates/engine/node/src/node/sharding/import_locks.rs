@@ -12,8 +12,6 @@ use shards::ShardId;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// The first rules version in which added shards hold import locks.
-pub(super) const SHARD_LOCKS_SINCE: u32 = 9;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl AllShards {

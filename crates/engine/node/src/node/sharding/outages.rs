@@ -56,7 +56,6 @@ impl Node {
 
     pub(super) async fn probe_shard(self, peer: ShardId) -> Infallible {
         let outbox = &self.inner.shared.outbox;
-        let mut has_pins = false;
         loop {
             let shards = self.all_shards().expect("a node with a peer has a placement");
             let started_at = Instant::now();
@@ -70,14 +69,6 @@ impl Node {
                 sleep(PROBE_RETRY_DELAY).await;
             }
             outbox.set_unreachable(peer, false);
-            if !has_pins && self.rules_version() >= shards::PINS_SINCE {
-                // An older binary does not know this call.
-                let version = timeout(PROBE_TIMEOUT, shards.on(peer).rules_version()).await;
-                has_pins = version.is_ok_and(|it| it.is_ok_and(|it| it >= shards::PINS_SINCE));
-                outbox.set_has_pins(peer, has_pins);
-                // Wakes the sequencer, whose writes may wait for this.
-                _ = self.inspect(|_, _| ()).await;
-            }
             sleep(PROBE_INTERVAL).await;
         }
     }

@@ -9,8 +9,8 @@ use super::{AllShards, Node, ShardStatus};
 use crate::run_query;
 use crate::{
     AccountEntryFilter, AccountView, BalanceAt, Clock as _, LedgerView, NotAcrossShards, Page, ReadError,
-    ScheduledPage, ScheduledQuery, ScheduledTransferView, TextCensus, TransferRecord, TransferView,
-    TrialBalanceLine, trial_balance,
+    ScheduledPage, ScheduledQuery, ScheduledTransferView, TransferRecord, TransferView, TrialBalanceLine,
+    trial_balance,
 };
 use controls_state::compliance::LimitSubject;
 use history::Filter;
@@ -249,10 +249,6 @@ impl OwnShard<'_> {
         .await
     }
 
-    pub(super) async fn text_census(self, accounts: BTreeSet<AccountId>) -> Result<TextCensus, ReadError> {
-        Ok(self.node.local_booked_text(&accounts).await?.census)
-    }
-
     pub(super) async fn text_inventory(
         self,
         accounts: BTreeSet<AccountId>,
@@ -336,30 +332,13 @@ impl OwnShard<'_> {
         .await
     }
 
-    pub(super) async fn accounts_at(
-        self,
-        cut: TimestampNs,
-        ledger: Option<LedgerId>,
-    ) -> Result<Vec<Account>, ReadError> {
-        Ok(self.accounts_in(cut, ledger, ALL_ACCOUNTS).await?.accounts)
-    }
-
     pub(super) async fn account_page(
         self,
         cut: TimestampNs,
         ledger: Option<LedgerId>,
         first: u32,
     ) -> Result<AccountPage, ReadError> {
-        self.accounts_in(cut, ledger, first..first.saturating_add(ACCOUNTS_PER_PAGE))
-            .await
-    }
-
-    async fn accounts_in(
-        self,
-        cut: TimestampNs,
-        ledger: Option<LedgerId>,
-        numbers: Range<u32>,
-    ) -> Result<AccountPage, ReadError> {
+        let numbers = first..first.saturating_add(ACCOUNTS_PER_PAGE);
         let end = numbers.end;
         self.with_accounts_at(cut, numbers, move |view, accounts| {
             let selected =

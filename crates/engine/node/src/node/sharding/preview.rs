@@ -26,8 +26,7 @@ impl AllShards {
             (Flags::LINKED | Flags::PENDING | Flags::SCHEDULED).contains(it.flags)
                 && it.amount <= shards::AMOUNT_MAX
         };
-        if self.node.rules_version() < shards::PINS_SINCE
-            || !events.iter().all(is_supported)
+        if !events.iter().all(is_supported)
             || self
                 .any_transfer_used(events.iter().map(|it| it.id).collect())
                 .await?

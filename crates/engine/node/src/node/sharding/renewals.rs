@@ -5,7 +5,7 @@ use super::own_shard::OwnShard;
 use crate::{ReadError, TransferView};
 use boxed_async::boxed;
 use ledger::envelope::Renewal;
-use ledger::{RENEWALS_SINCE, Transfer, TransferFlags, TransferId};
+use ledger::{Transfer, TransferFlags, TransferId};
 
 impl Node {
     /// The hold that continues the one which this transfer has posted or voided, if there is one.
@@ -15,10 +15,7 @@ impl Node {
     #[boxed]
     pub async fn renewal_after(&self, resolution: &Transfer) -> Result<Option<TransferView>, ReadError> {
         let id = resolution.id;
-        if id.0 == 0
-            || !resolution.flags.contains(TransferFlags::LINKED)
-            || self.rules_version() < RENEWALS_SINCE
-        {
+        if id.0 == 0 || !resolution.flags.contains(TransferFlags::LINKED) {
             return Ok(None);
         }
         match self.all_shards() {
@@ -36,10 +33,7 @@ impl Node {
         &self,
         ids: Vec<TransferId>,
     ) -> Result<Vec<(TransferId, TransferId)>, ReadError> {
-        match (
-            ids.first().filter(|_| self.rules_version() >= RENEWALS_SINCE),
-            self.all_shards(),
-        ) {
+        match (ids.first(), self.all_shards()) {
             (None, _) => Ok(Vec::new()),
             (Some(first), Some(shards)) => shards.owner_of(first.0).original_holds(ids).await,
             (Some(_), None) => self.local_original_holds(ids).await,

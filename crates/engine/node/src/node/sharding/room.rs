@@ -15,8 +15,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Before this rules version, another shard may run a release without these calls.
-const ROOM_CALLS_SINCE: u32 = 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -27,7 +25,6 @@ impl Node {
         self.shard_count() > 1
             && (self.inner.sharding.has_full_peer.load(Relaxed)
                 || Budget::of_process().fullness() > Fullness::HasRoom)
-            && self.rules_version() >= ROOM_CALLS_SINCE
     }
 
     /// Whether a shard has no memory for one of the ids that are new. Unreachable shards are not asked, and neither
@@ -103,10 +100,7 @@ impl Node {
 
     pub(super) async fn watch_memory_of_peers(self) -> Infallible {
         loop {
-            if let Some(shards) = self
-                .all_shards()
-                .filter(|_| self.rules_version() >= ROOM_CALLS_SINCE)
-            {
+            if let Some(shards) = self.all_shards() {
                 let answers = shards.on_each(|shard| async move {
                     Ok(timeout(POLL_TIMEOUT, shard.is_full()).await == Ok(Ok(true)))
                 });

@@ -6,14 +6,11 @@ use super::reads::TIME_CURSOR;
 use crate::metadata::account_header;
 use crate::{Page, ReadError, TextInventory};
 use boxed_async::boxed;
-use controls_state::privacy::PROTECTION_SINCE;
 use history::Filter;
 use ledger::{Account, AccountId, LedgerId, Row, RowNumber, TimestampNs, Transfer};
 use shards::codec::struct_codec;
 use std::collections::BTreeSet;
 
-/// Before this rules version, another shard may run a release without the calls `account_page` and `late_copies`.
-pub(super) const SURVEY_CALLS_SINCE: u32 = 9;
 /// Each page scans the rows after the cut, so pages are large. Debug builds use small ones, so that tests need several.
 pub(super) const ACCOUNTS_PER_PAGE: u32 = if cfg!(debug_assertions) { 256 } else { 1 << 20 };
 
@@ -31,9 +28,6 @@ impl Target<'_> {
         cut: TimestampNs,
         ledger: Option<LedgerId>,
     ) -> Result<Vec<Account>, ReadError> {
-        if self.all.node.rules_version() < SURVEY_CALLS_SINCE {
-            return self.accounts_at(cut, ledger).await;
-        }
         let mut accounts = Vec::new();
         let mut next = Some(0);
         while let Some(first) = next {
@@ -120,24 +114,10 @@ impl Node {
         let (mut all, mut candidates) = (TextInventory::default(), Vec::new());
         let parts = match self.all_shards() {
             None => vec![self.local_text_inventory(accounts).await?],
-            Some(shards) if self.rules_version() >= PROTECTION_SINCE => {
+            Some(shards) => {
                 shards
                     .on_each(|shard| shard.text_inventory(accounts.clone()))
                     .await?
-            }
-            // Another shard may run a release that reports only booked text.
-            Some(shards) => {
-                candidates = self.unbooked_candidates(accounts.clone()).await?;
-                let counts = shards
-                    .on_each(|shard| shard.text_census(accounts.clone()))
-                    .await?;
-                counts
-                    .into_iter()
-                    .map(|census| TextInventory {
-                        census,
-                        ..TextInventory::default()
-                    })
-                    .collect()
             }
         };
         for part in parts {

@@ -5,7 +5,6 @@
 //! has succeeded, the outcome is unknown, and the caller retries with the same ids.
 
 use super::encoding::{Body, ControlsCommand, RemoteWrite, ReplayStep};
-use super::import_locks::SHARD_LOCKS_SINCE;
 use super::reads::in_order;
 use super::{AllShards, Node};
 use crate::reply::{PendingReply, ReplySender};
@@ -62,11 +61,9 @@ fn only_grants_credentials(changes: &[Change]) -> bool {
     })
 }
 
-fn follow_up_of(body: &RequestBody, node: &Node) -> Option<FollowUp> {
+fn follow_up_of(body: &RequestBody) -> Option<FollowUp> {
     match body {
-        RequestBody::LockImports(request) if node.rules_version() >= SHARD_LOCKS_SINCE => {
-            Some(FollowUp::ImportLocks(request.clone()))
-        }
+        RequestBody::LockImports(request) => Some(FollowUp::ImportLocks(request.clone())),
         RequestBody::ChangeAccess(changes) if only_grants_credentials(changes) => None,
         RequestBody::ChangeAccess(_) => Some(FollowUp::Delivery),
         RequestBody::PutDocuments(documents)
@@ -151,16 +148,15 @@ impl AllShards {
         let is_import = preconditions
             .as_ref()
             .is_some_and(|it| it.import_lock_holder.is_some());
-        let needs_first_shard = |it: &Preconditions| {
-            it.markers.is_some() || is_import && node.rules_version() < SHARD_LOCKS_SINCE
-        };
-        if preconditions.as_ref().is_some_and(needs_first_shard) && !parts.keys().eq([&ShardId::FIRST]) {
+        if preconditions.as_ref().is_some_and(|it| it.markers.is_some())
+            && !parts.keys().eq([&ShardId::FIRST])
+        {
             return Err(SubmitError::NotAcrossShards(NotAcrossShards::FirstShardOnly));
         }
         let is_here = parts.keys().eq([&node.shard()])
             && (node.shard() == ShardId::FIRST
                 || !is_import && !self.is_above_approval_limit(request.actor, &request.body, &[]));
-        let follow_up = follow_up_of(&request.body, &node).filter(|_| is_here);
+        let follow_up = follow_up_of(&request.body).filter(|_| is_here);
         if is_here && follow_up.is_none() {
             return node.submit_here(share, request, preconditions);
         }
@@ -190,8 +186,8 @@ impl AllShards {
                 })
             }
             None => {
-                let is_marked = parts.len() > 1 && node.rules_version() >= shards::PART_MARKS_SINCE;
-                origin.preconditions.part_of = is_marked.then(|| RequestId(crate::node::random_u128()));
+                origin.preconditions.part_of =
+                    (parts.len() > 1).then(|| RequestId(crate::node::random_u128()));
                 let intent = self.journal_intent_apart(&mut origin, &request.body, &parts)?;
                 Box::pin(async move {
                     let result = self.write_parts(&origin, request.body, parts).await;
@@ -254,7 +250,7 @@ impl AllShards {
                 group(shards::transfer_chains(&request.events), |chain| {
                     let home =
                         shards::home_of_transfers(placement, chain, matches!(body, RequestBody::Refund(_)))?;
-                    shards::check_portable(placement, home, chain, self.node.rules_version()).map(|()| home)
+                    shards::check_portable(placement, home, chain).map(|()| home)
                 })
             }
             RequestBody::CancelScheduled(ids) => group(ids.chunks(1), |id| Ok(placement.owner(id[0].0))),

@@ -340,21 +340,18 @@ fn an_outage_delays_only_the_work_that_needs_the_shard() {
 
 #[test]
 fn what_cannot_be_pinned_takes_votes_or_is_refused_whole() {
-    for (has_pins, payee) in [(false, CUSTOMER), (true, LOAN)] {
-        let mut world = bank(SHARDS, 1);
-        world.has_pins = has_pins;
-        let plain = pay(20, (1, BANK), (2, payee), 0);
-        let scheduled = Transfer {
-            flags: Flags::SCHEDULED,
-            timestamp: world.now,
-            ..pay(21, (1, BANK), (2, payee), 0)
-        };
-        assert!(matches!(
-            world.call(1, request(&[plain, scheduled])),
-            Err(SubmitError::NotAcrossShards(_))
-        ));
-        assert!(usage(&world, 1, plain.id).is_none());
-        world.call(1, request(&[plain])).unwrap();
-        assert!(booked(&world, 2, plain.id).is_some());
-    }
+    let mut world = bank(SHARDS, 1);
+    let plain = pay(20, (1, BANK), (2, LOAN), 0);
+    let scheduled = Transfer {
+        flags: Flags::SCHEDULED,
+        timestamp: world.now,
+        ..pay(21, (1, BANK), (2, LOAN), 0)
+    };
+    assert!(matches!(
+        world.call(1, request(&[plain, scheduled])),
+        Err(SubmitError::NotAcrossShards(_))
+    ));
+    assert!(usage(&world, 1, plain.id).is_none());
+    world.call(1, request(&[plain])).unwrap();
+    assert!(booked(&world, 2, plain.id).is_some());
 }

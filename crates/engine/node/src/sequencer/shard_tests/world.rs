@@ -40,7 +40,6 @@ pub struct World {
     pub now: TimestampNs,
     /// The shard that does nothing, and that the others know to be unreachable.
     pub down: Option<usize>,
-    pub has_pins: bool,
     random: u64,
 }
 
@@ -79,7 +78,6 @@ impl World {
             shards: (0..count as u32).map(start).collect(),
             now,
             down: None,
-            has_pins: true,
             random: seed,
         };
         let added = (1..count).flat_map(|it| {
@@ -114,7 +112,6 @@ impl World {
     fn sequencer(&mut self, shard: usize) -> &mut Sequencer<NoArchive> {
         let count = self.shards.len();
         let sequencer = &mut self.shards[shard % count].sequencer;
-        sequencer.outages.pin_support = (0..count as u32).map(|it| (ShardId(it), self.has_pins)).collect();
         sequencer.outages.unreachable = Vec::from_iter(self.down.map(|it| ShardId(it as u32)));
         sequencer
     }

@@ -8,6 +8,7 @@
 //!
 //! - Installing: `setup.rs`. Previewing a change: `preview.rs`. Applying it: `apply.rs`.
 //! - The order of restarts: `plan.rs`. Upgrade and rollback: `upgrade.rs`, `command_lines.rs`.
+//! - What stops an upgrade before it begins: `rules_floor.rs`, `upgrade_check.rs`.
 //! - Health checks: `health_check.rs`. When a change counts as degraded: `request_stats.rs`.
 //! - Cluster status: `remote_status.rs`. Switchover: `handover.rs`. Rejoining a host: `rejoin.rs`.
 //! - Restoring an etcd snapshot: `etcd_restore.rs`.
@@ -46,6 +47,7 @@ mod rejoin;
 pub mod remote_status;
 mod renew;
 mod request_stats;
+mod rules_floor;
 pub mod schema;
 mod setup;
 mod shard_databases;
@@ -71,5 +73,6 @@ pub use regions::{
 pub use rejoin::rejoin;
 pub use remote_status::{RemoteHostStatus, RemoteProcessStatus, RemoteStatus, observe_remote};
 pub use renew::restart_replaced_services;
+pub use rules_floor::ActiveRules;
 pub use setup::{install, install_all, install_host, missing_software};
 pub use upgrade::{Upgrade, binary_version};

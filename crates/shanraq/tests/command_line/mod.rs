@@ -41,6 +41,7 @@ mod quick_start;
 mod real_payment_budget;
 mod refunds;
 mod reports;
+mod rules_floor;
 mod scrubbing;
 mod shards;
 mod sign_on;

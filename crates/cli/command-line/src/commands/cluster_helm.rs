@@ -124,6 +124,7 @@ impl ReleaseArgs {
                 journal_schema: journal_postgres::SCHEMA_VERSION.unsigned_abs(),
                 projection_schema: sql_projection::SCHEMA_VERSION.unsigned_abs(),
             },
+            rules_floor: ledger::RULES_FLOOR,
             rules_version: self.rules_version,
             accepts_changes: self.accept_changes,
             operations: serde_json::from_str(&self.operations).context("--operations")?,

@@ -4,7 +4,7 @@
 use super::cluster_apply::{ClusterSelection, print_preview};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use rollout::{PostgresUpgrade, PostgresUpgradeGoal, Upgrade, preview};
+use rollout::{ActiveRules, PostgresUpgrade, PostgresUpgradeGoal, Upgrade, preview};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -102,6 +102,8 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
     let ((topology, secrets, manager), cluster_option) = (args.cluster.open()?, args.cluster.as_option());
     topology.require_no_pods()?;
     if program.is_some() {
+        let activation = "run `shanraq cluster activate` with that release";
+        ActiveRules::observe(&topology, &secrets)?.require_floor(ledger::RULES_FLOOR, activation)?;
         let is_accepted = args.accept_changes || args.dry_run;
         rollout::upgrade_check::require_accepted(
             &topology,

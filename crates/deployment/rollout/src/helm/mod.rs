@@ -26,15 +26,14 @@ pub use record::Versions;
 pub use setup::Setup;
 pub use sites::share;
 
-use crate::ClusterError;
-use crate::health_check::HealthChecker;
+use crate::{ActiveRules, ClusterError};
 use keys::Entries;
 use record::Record;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
 use storage::{FileSystem, KeyFile, KeyRing};
-use topology::{KEYS_FILE, Role, Topology};
+use topology::{KEYS_FILE, Topology};
 
 /// What a Helm release asks for.
 pub struct Release {
@@ -42,6 +41,8 @@ pub struct Release {
     pub topology: Topology,
     /// What the release's binary supports.
     pub supported: Versions,
+    /// The oldest rules version under which that binary serves.
+    pub rules_floor: u32,
     /// The rules version that must be active afterwards.
     pub rules_version: Option<u32>,
     /// Whether the operator accepts that an upgrade locks clients out or refuses payments.
@@ -94,7 +95,13 @@ impl Release {
         self.protect_data_keys(&secrets_dir, &record)?;
         if !topology.hosts.is_empty() {
             // An operator may have activated rules with `shanraq cluster activate`.
-            let active = active_rules_version(&topology, &secrets_dir)?;
+            let rules = ActiveRules::observe(&topology, &secrets_dir)?;
+            let floor = self.rules_floor;
+            rules.require_floor(
+                floor,
+                &format!("set rulesVersion to {floor} in another upgrade of that release"),
+            )?;
+            let active = rules.highest();
             record.versions.rules = record.versions.rules.max(active.unwrap_or(0));
             if active.is_some_and(|it| it < self.supported.rules) {
                 let acceptance = "set rollout.acceptChanges to true";
@@ -107,7 +114,6 @@ impl Release {
                 )?;
             }
         }
-        shard_record::require_rules(self.topology.shard_count(), record.versions.rules)?;
         record.admit(self)
     }
 
@@ -171,15 +177,4 @@ pub fn unpack(secret: &Value, directory: &Path) -> Result<(), ClusterError> {
     }
     entries.write(&directory.join("secrets"))?;
     setup::write_file(&directory.join("cluster.toml"), &record.topology_file)
-}
-
-/// The highest rules version that a node reports as active, or `None` if no node responds.
-fn active_rules_version(topology: &Topology, secrets_dir: &Path) -> Result<Option<u32>, ClusterError> {
-    let (checker, tls) = HealthChecker::open(topology, secrets_dir)?;
-    let version = |host| {
-        let endpoint = checker.endpoint(host, topology.ports.node, &tls);
-        let status = endpoint.probe_json("/status")?;
-        u32::try_from(status["rules_version"].as_u64()?).ok()
-    };
-    Ok(topology.hosts_with(Role::Node).filter_map(version).max())
 }

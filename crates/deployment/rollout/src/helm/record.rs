@@ -97,7 +97,9 @@ impl Record {
                 ));
             }
         }
-        if let Some(wanted) = release.rules_version.filter(|wanted| *wanted > reached.rules) {
+        // The first writer of a stopped cluster activates the floor by itself.
+        let active = reached.rules.max(release.rules_floor);
+        if let Some(wanted) = release.rules_version.filter(|wanted| *wanted > active) {
             if wanted != supported.rules {
                 return Some(format!(
                     "rulesVersion: {image} can activate only version {}",
@@ -158,6 +160,7 @@ mod tests {
         Release {
             topology: chart::parse(&fields.to_string()).unwrap(),
             supported,
+            rules_floor: 4,
             rules_version: None,
             accepts_changes: false,
             vault: None,

@@ -9,6 +9,7 @@ mod shards;
 mod site;
 mod witness;
 
+use super::Release;
 use super::api::{Api, JOBS, SECRETS, SERVICES, STATEFUL_SETS};
 use super::keys::Entries;
 use super::objects::{self, KEYS};
@@ -16,7 +17,6 @@ use super::operations::Procedures;
 use super::pod_edits::{self, JoiningMember};
 use super::record::Record;
 use super::sets::StatefulSets;
-use super::{Release, active_rules_version};
 use crate::announcement::Announcement;
 use crate::apply::ProgressCallback;
 use crate::etcd_access::EtcdAccess;
@@ -26,7 +26,7 @@ use crate::remote_status::wait_until_healthy;
 use crate::renew::PatroniClient;
 use crate::request_stats::RequestStats;
 use crate::schema::{SetupKind, migration_args};
-use crate::{ClusterError, enable_etcd_auth, observe_remote};
+use crate::{ActiveRules, ClusterError, enable_etcd_auth, observe_remote};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -367,7 +367,7 @@ impl Job<'_> {
 
     fn activate_rules(&mut self, progress: ProgressCallback<'_>) -> Result<(), ClusterError> {
         let mut version = poll_until(self.setup.timeout, || {
-            let version = active_rules_version(&self.topology, &self.secrets_dir)?;
+            let version = ActiveRules::observe(&self.topology, &self.secrets_dir)?.highest();
             Ok(version.ok_or_else(|| "no node reports the rules version".to_owned()))
         })?;
         if let Some(wanted) = self

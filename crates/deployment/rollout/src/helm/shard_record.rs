@@ -3,9 +3,6 @@
 use crate::ClusterError;
 use serde::{Deserialize, Serialize};
 
-/// The check of a chart without shards would let a rollback delete their pods. Its image refuses these rules.
-const RULES_VERSION_MIN: u32 = 9;
-
 #[derive(Clone, Copy, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct ShardRecord {
@@ -28,16 +25,6 @@ impl ShardRecord {
     }
 }
 
-/// Fails if the active rules are too old for `count` shards. A new cluster has version 0.
-pub fn require_rules(count: usize, active_version: u32) -> Result<(), ClusterError> {
-    match count > 1 && (1..RULES_VERSION_MIN).contains(&active_version) {
-        true => Err(ClusterError::Refused(format!(
-            "shards: needs rules version {RULES_VERSION_MIN}; set rulesVersion in an earlier upgrade"
-        ))),
-        false => Ok(()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -52,7 +39,5 @@ mod tests {
             assert!(record.admit(least).is_ok());
             assert!(record.admit(least - 1).is_err());
         }
-        assert!(require_rules(2, 8).is_err());
-        assert!(require_rules(1, 8).is_ok() && require_rules(2, 0).is_ok() && require_rules(2, 9).is_ok());
     }
 }

@@ -1,9 +1,11 @@
 //! Checks the structure of the workspace: dependencies point inward, `crates/` never depends on `testing/`,
-//! money code never reads the wall clock, and no test file is left out of its crate's test binary.
+//! money code never reads the wall clock, only replay tests for old rules versions, and no test file is left out of its
+//! crate's test binary.
 
 mod features;
 mod layers;
 mod rules;
+mod rules_floor;
 mod wall_clock;
 
 use anyhow::{Result, ensure};
@@ -30,6 +32,7 @@ pub fn check() -> Result<()> {
     problems.extend(folder_violations(&metadata, &workspace_root()));
     problems.extend(features::differences()?);
     problems.extend(wall_clock::readings()?);
+    problems.extend(rules_floor::old_versions()?);
     for (folder, layers) in LAYERS {
         problems.extend(layers::violations(&workspace_root().join(folder), layers)?);
     }

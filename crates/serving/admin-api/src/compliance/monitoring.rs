@@ -16,9 +16,6 @@ use controls_state::compliance::ComplianceSetting;
 use gateway::Permission;
 use serde_json::{Value, json};
 
-/// An earlier node cannot read rules with `sum` or `cycle.min_amount`, and would stop monitoring.
-const SUMS_SINCE: u32 = 9;
-
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
@@ -85,20 +82,6 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetMonitoring>) -> Re
     state.gateway.controls.compliance_service(call.auth_request())?;
     let SetMonitoring { enabled, rules } = body.parse()?;
     let rules = resolve(&state, &call, rules)?;
-    if enabled && !state.gateway.all_nodes_have_rules(SUMS_SINCE) {
-        let has_cycle_minimum = rules.cycle.as_ref().is_some_and(|it| it.min_amount.is_some());
-        for (field, is_set) in [
-            ("rules/sum", rules.sum.is_some()),
-            ("rules/cycle/min_amount", has_cycle_minimum),
-        ] {
-            if is_set {
-                return Err(invalid_field(
-                    field,
-                    format!("needs rules version {SUMS_SINCE}; finish the update first"),
-                ));
-            }
-        }
-    }
     let json = serde_json::to_string(&rules).or(Err(ApiError::Internal))?;
     let setting = ComplianceSetting::Monitoring(enabled.then_some(json));
     state

@@ -301,9 +301,7 @@ impl Controls {
     ) -> Result<(), AuthError> {
         let bank = self.time_zone()?;
         let mut calendar = None;
-        if let (Some(caps), Some(name)) = (&mut caps, &bank.name)
-            && self.can_journal_time_zone()
-        {
+        if let (Some(caps), Some(name)) = (&mut caps, &bank.name) {
             caps.has_local_days = true;
             calendar = (!bank.is_set).then(|| Calendar::new(name, &bank.zone));
         }

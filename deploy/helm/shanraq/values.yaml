@@ -1,4 +1,4 @@
-# docs/reference/helm-values.md describes every value. None of them is a secret.
+# docs/reference/helm-values.md has further constraints. No value is a secret.
 
 # The image of packaging/postgres, which has every program of the cluster.
 image:

@@ -187,7 +187,7 @@ impl Report {
         text
     }
 
-    /// The report as Markdown. Its first table is the one in `docs/reference/fault-results.md`.
+    /// The report as Markdown. Its first table is the one in `docs/development/fault-campaign.md`.
     #[must_use]
     pub fn to_markdown(&self) -> String {
         let json = self.to_json();
@@ -240,7 +240,7 @@ impl Report {
     }
 }
 
-/// A row of `docs/reference/fault-results.md`.
+/// A row of `docs/development/fault-campaign.md`.
 fn summary_line(row: &FaultRow) -> String {
     let format_cell = |[median, worst]: [u128; 2], limit_ms: Option<u128>| {
         let [median_s, worst_s] = [median, worst].map(|ms| ms as f64 / 1_000.0);
@@ -263,7 +263,7 @@ fn summary_line(row: &FaultRow) -> String {
     )
 }
 
-/// A row of the details that `docs/reference/fault-results.md` omits.
+/// A row of the details that `docs/development/fault-campaign.md` omits.
 fn detail_line(row: &FaultRow) -> String {
     let [client, linearizable, any] = [row.writes_client_ms, row.linearizable_ms, row.any_ms]
         .map(|[median, worst]| format!("{median} / {worst}"));

@@ -1,6 +1,6 @@
 //! Derives ledger ids. The same file and mapping always give the same ids, which makes imports idempotent.
 //!
-//! The byte layout must never change. It is described in `docs/reference/payment-files.md`.
+//! The byte layout must never change. It is described in `docs/development/stored-formats.md`.
 
 use crate::AccountRef;
 use aws_lc_rs::digest::SHA256;

@@ -5,7 +5,7 @@
 //!
 //! A ledger is named after the hash of its first block. A timeline ([`Timeline`]) is a chain without a fork,
 //! named after its own first block; a restored ledger continues in a new timeline.
-//! `docs/reference/archive-format.md` lists all object names.
+//! `docs/development/archive-format.md` lists all object names.
 //!
 //! # File map
 //!

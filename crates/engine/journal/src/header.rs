@@ -1,6 +1,6 @@
 //! The plaintext header that precedes a block's ciphertext: its layout, checksum and version checks.
 //!
-//! The layout is specified in `docs/reference/journal-format.md`. All numbers are little-endian.
+//! The layout is specified in `docs/development/stored-formats.md`. All numbers are little-endian.
 
 use crate::codec::{BODY_VERSION, BODY_VERSION_FIRST};
 use crate::{BlockHash, Damage, Head, ShardId, WriterId};

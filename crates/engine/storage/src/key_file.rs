@@ -1,4 +1,4 @@
-//! The key file format, which `docs/reference/key-file.md` specifies. Nothing here calls a key provider.
+//! The key file format, which `docs/development/stored-formats.md` specifies. Nothing here calls a key provider.
 //!
 //! Version 2 is written whenever it can express the contents, so that an earlier release can read the file.
 

@@ -150,6 +150,9 @@ impl Setting {
                 | ComplianceSetting::UnfreezeCustomer { order: Some(_), .. },
             )
             | Self::Privacy(PrivacySetting::CardNumberExemptions(_)) => crate::FAIL_CLOSED_SINCE,
+            Self::Compliance(ComplianceSetting::Screening(it)) if !it.removed_fields.is_empty() => {
+                crate::FAIL_CLOSED_SINCE
+            }
             Self::Compliance(setting) if setting.needs_accounting_rules() => {
                 crate::compliance::ACCOUNTING_SINCE
             }

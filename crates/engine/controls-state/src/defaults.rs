@@ -15,6 +15,8 @@ impl Controls {
     pub fn begin_under(&mut self, rules_version: u32) {
         if rules_version >= ledger::PARTIES_SINCE {
             self.compliance.treat_owners_as_customers();
+            // Holders and waiting payments have yet to be screened by the default fields, and holders by the country rules.
+            self.compliance.request_rescreen();
             self.revision += 1;
         }
         self.has_safe_defaults = rules_version >= FAIL_CLOSED_SINCE;

@@ -382,6 +382,8 @@ impl<'a> Comparison<'a> {
             settings.threshold_percent = after.threshold_percent;
         }
         settings.fields.extend(&after.fields - &before.fields);
+        settings.removed_fields =
+            &settings.removed_fields - &(&before.removed_fields - &after.removed_fields);
         settings.dismisses_by_birth_date &= after.dismisses_by_birth_date || !before.dismisses_by_birth_date;
         for (place, &action) in &after.countries {
             if [before, current]

@@ -127,6 +127,21 @@ pub struct ScreeningSettings {
     /// Whether the date of birth in an account's metadata can dismiss a hit on its holder.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dismisses_by_birth_date: bool,
+    /// The [`DEFAULT_FIELDS`] that are not screened. Empty before [`crate::FAIL_CLOSED_SINCE`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub removed_fields: BTreeSet<String>,
+}
+
+/// The fields of free text that are screened unless the settings remove them.
+pub const DEFAULT_FIELDS: [&str; 3] = ["description", "reference", "remittance"];
+
+impl ScreeningSettings {
+    /// The [`DEFAULT_FIELDS`] that are in force.
+    pub fn default_fields(&self) -> impl Iterator<Item = &'static str> {
+        DEFAULT_FIELDS
+            .into_iter()
+            .filter(|it| !self.removed_fields.contains(*it))
+    }
 }
 
 /// What becomes of a payment that involves a country. A later variant is stricter.

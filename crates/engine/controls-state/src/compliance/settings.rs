@@ -248,12 +248,13 @@ fn describe(settings: &ScreeningSettings) -> String {
     let threshold = settings.threshold_percent;
     let threshold = threshold.map_or("default".to_owned(), |percent| format!("{percent} %"));
     let fields = settings.fields.iter().map(|field| format!("\nfield {field}"));
+    let removed = (settings.removed_fields.iter()).map(|field| format!("\nfield {field} is not screened"));
     let countries = settings.countries.iter().map(|(place, action)| match action {
         CountryAction::Review => format!("\nreview payments that involve {place:?}"),
         CountryAction::Refuse => format!("\nrefuse payments that involve {place:?}"),
     });
     let mut text = format!("threshold {threshold}");
-    text.extend(fields.chain(countries));
+    text.extend(fields.chain(removed).chain(countries));
     text.extend(
         settings
             .dismisses_by_birth_date

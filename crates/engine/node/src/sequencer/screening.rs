@@ -44,7 +44,11 @@ impl<A: Archive> Sequencer<A> {
         }
         let findings = match screened {
             Some(screened) if screened.revision == screening.revision => screened.findings,
-            _ if !self.may_bring_names(command, transfers)? => Vec::new(),
+            // A refusal for the sake of an account's holder needs no text, and stands until the rescreen has decided.
+            outdated if !self.may_bring_names(command, transfers)? => {
+                let findings = outdated.into_iter().flat_map(|it| it.findings);
+                findings.filter(|it| it.key.is_empty()).collect()
+            }
             Some(_) => return Ok(Err(SubmitError::PreconditionFailed)),
             None => return Ok(Err(SubmitError::ScreeningUnavailable)),
         };

@@ -415,11 +415,19 @@ pub(crate) fn sanctions_screening(facts: &Facts) -> Verdict {
     let dated = lists.iter().filter(|list| !(list.is_custom && has_official_list));
     let oldest = dated.map(|list| list.dated_ns).min().unwrap_or(0);
     let entries: u64 = lists.iter().map(|list| u64::from(list.entries)).sum();
-    let evidence = format!(
+    let mut evidence = format!(
         "Lists: {}. Listed parties: {entries}. The oldest list that needs updates dates from {}.",
         lists.len(),
         format_time(oldest)
     );
+    for (label, fields) in [
+        ("Screened besides names and addresses", &screening.fields),
+        ("Removed from screening", &screening.removed_fields),
+    ] {
+        if !fields.is_empty() {
+            evidence += &format!(" {label}: {}.", fields.join(", "));
+        }
+    }
     match facts.age_s(oldest) > LIST_AGE_MAX_S {
         false if screening.is_rescreen_due => {
             (Unknown, evidence + " Account holders are still being rescreened.")

@@ -263,6 +263,10 @@ pub struct Screening {
     pub lists: Vec<SanctionsList>,
     /// Whether the writer failed to load them.
     pub cannot_load: bool,
+    /// The fields that are screened besides names, account numbers and addresses.
+    pub fields: Vec<String>,
+    /// The default fields that the bank has removed.
+    pub removed_fields: Vec<String>,
     /// Whether account holders still have to be screened against a change.
     pub is_rescreen_due: bool,
 }

@@ -4,6 +4,7 @@ use crate::calendar::Calendar;
 use crate::{AccountRef, Decimal, StatedTime};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A supported pain.001 version: 001.03 to 001.13, or one of the two German variants of 001.03.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -159,7 +160,12 @@ pub struct Party {
     pub address_lines: Vec<String>,
     /// Every part of `PstlAdr` in the file's order, each with its key in the metadata.
     pub postal_address: Vec<(String, String)>,
+    /// `CtryOfRes`. A valid file has at most one.
+    pub countries_of_residence: Vec<String>,
 }
+
+/// The addresses of banks and their branches in the form of [`Party::postal_address`], by a role such as `creditor_agent`.
+pub type AgentAddresses = BTreeMap<String, Vec<(String, String)>>;
 
 /// A bank, which ISO 20022 calls an agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -235,8 +241,12 @@ pub struct Batch {
     pub debtor_agent: Agent,
     /// `UltmtDbtr`: the default for payments that do not have their own.
     pub ultimate_debtor: Party,
-    /// The names of the debtor's bank and account.
+    /// The names of the debtor's bank and account, and of the banks that forward the file or bear its charges.
     pub other_names: Vec<String>,
+    /// The BICs of the latter, and the account of the debtor's bank.
+    pub other_agents: Vec<String>,
+    /// The addresses of these banks.
+    pub agent_addresses: AgentAddresses,
     /// `BtchBookg`: whether the debtor wants a single statement entry for the batch.
     pub batch_booking: bool,
     /// The payments, in file order.
@@ -259,6 +269,8 @@ impl Batch {
             debtor_agent: self.debtor_agent.clone(),
             ultimate_debtor: self.ultimate_debtor.clone(),
             other_names: self.other_names.clone(),
+            other_agents: self.other_agents.clone(),
+            agent_addresses: self.agent_addresses.clone(),
             batch_booking: self.batch_booking,
             payments: Vec::new(),
             issues: self.issues.clone(),
@@ -293,10 +305,12 @@ pub struct Payment {
     pub ultimate_debtor: Party,
     /// `UltmtCdtr`.
     pub ultimate_creditor: Party,
-    /// The names of the creditor's bank and account, and of intermediary banks.
+    /// The names of the creditor's bank and account, of intermediary banks, and of the parties in `RmtInf`.
     pub other_names: Vec<String>,
     /// The BICs and account numbers of intermediary banks.
     pub other_agents: Vec<String>,
+    /// The addresses of the creditor's bank and of intermediary banks.
+    pub agent_addresses: AgentAddresses,
     /// `RmtInf`: lines and references, as text.
     pub remittance: Vec<String>,
     /// `RmtInf/Strd/CdtrRefInf`. Each reference also appears in `remittance`.

@@ -22,10 +22,16 @@ const TRUNCATED_LIST_BYTES_MAX: usize = 800;
 const OMITTED_FIELD_BYTES: usize = 40;
 
 /// Returns the metadata of a payment. If it has to be truncated, `whole_sha256` is the hash of the full
-/// metadata, `remittance_omitted` counts the missing or shortened lines, and `names_omitted` says that a name is
-/// missing or shortened. `file_created` is the creation date of an undated payment's file.
+/// metadata, `remittance_omitted` counts the missing or shortened lines, and `names_omitted` says that a name or an
+/// address is missing or shortened. `file_created` is the creation date of an undated payment's file.
 pub(crate) fn build_metadata(view: PaymentView<'_>, file_created: Option<Date>) -> String {
-    add_addresses(without_postal_addresses(view, file_created), view)
+    let (metadata, places) = (without_places(view, file_created, None), place_fields(view, true));
+    if places.is_empty() {
+        return metadata;
+    }
+    extended(&metadata, places.clone())
+        .or_else(|| extended(&metadata, place_fields(view, false)))
+        .unwrap_or_else(|| without_places(view, file_created, Some(places)))
 }
 
 /// Adds the code of the file, which alone tells a payment without any date from next month's. Its key sorts last, except in
@@ -37,7 +43,12 @@ pub(crate) fn add_file_code(metadata: &mut String, code: u32) {
     }
 }
 
-fn without_postal_addresses(view: PaymentView<'_>, file_created: Option<Date>) -> String {
+/// `omitted_places` are the [`place_fields`], if there is no room for them.
+fn without_places(
+    view: PaymentView<'_>,
+    file_created: Option<Date>,
+    omitted_places: Option<Map<String, Value>>,
+) -> String {
     let mut fields = base_fields(view, file_created, usize::MAX);
     let references = references_json(&view.payment.references);
     if !references.is_empty() {
@@ -47,12 +58,14 @@ fn without_postal_addresses(view: PaymentView<'_>, file_created: Option<Date>) -
     if !remittance_lines.is_empty() {
         fields.insert("remittance".to_owned(), remittance_lines.join("\n").into());
     }
+    let lacks_places = omitted_places.is_some();
+    fields.extend(omitted_places.unwrap_or_default());
     let text = serde_json::to_string(&fields).expect("JSON values serialize");
     let has_long_name = [&view.batch.debtor, &view.payment.creditor]
         .iter()
         .filter_map(|party| party.name.as_ref())
         .any(|name| name.chars().count() > NAME_CHARS_MAX);
-    if text.len() <= METADATA_BYTES_MAX && !has_long_name {
+    if text.len() <= METADATA_BYTES_MAX && !has_long_name && !lacks_places {
         return text;
     }
     truncated_metadata(
@@ -61,6 +74,7 @@ fn without_postal_addresses(view: PaymentView<'_>, file_created: Option<Date>) -
         remittance_lines,
         references,
         &ids::sha256_hex(text.as_bytes()),
+        lacks_places,
     )
 }
 
@@ -70,9 +84,10 @@ fn truncated_metadata(
     remittance_lines: &[String],
     references: Vec<Value>,
     full_hash: &str,
+    lacks_places: bool,
 ) -> String {
     let mut fields = base_fields(view, file_created, NAME_CHARS_MAX);
-    if fields != base_fields(view, file_created, usize::MAX) {
+    if lacks_places || fields != base_fields(view, file_created, usize::MAX) {
         fields.insert("names_omitted".to_owned(), true.into());
     }
     fields.insert("whole_sha256".to_owned(), full_hash.into());
@@ -243,7 +258,10 @@ fn screened_fields(view: PaymentView<'_>, is_truncated: bool) -> Map<String, Val
         .flatten()
         .collect();
     let bics = parties.iter().filter_map(|party| party.bic.as_ref());
-    let agents: BTreeSet<&String> = bics.chain(&payment.other_agents).collect();
+    let agents: BTreeSet<&String> = bics
+        .chain(&batch.other_agents)
+        .chain(&payment.other_agents)
+        .collect();
     [("address_lines", lines), ("other_agents", Vec::from_iter(agents))]
         .into_iter()
         .filter(|(_, texts)| !texts.is_empty())
@@ -275,47 +293,57 @@ fn references_json(references: &[CreditorReference]) -> Vec<Value> {
         .collect()
 }
 
-/// What is kept if the whole addresses do not fit.
+/// What is kept of a party's address if the whole addresses do not fit. Its other lines are in `address_lines`.
 const ESSENTIAL_KEYS: [&str; 3] = ["town", "region", "country"];
 
-/// Adds the parties' addresses to a payment's metadata, as far as they fit.
-fn add_addresses(metadata: String, view: PaymentView<'_>) -> String {
-    let PaymentView { batch, payment, .. } = view;
+/// The addresses of the parties and banks, and the parties' countries of residence. Country rules read them.
+fn place_fields(view: PaymentView<'_>, is_whole: bool) -> Map<String, Value> {
+    let PaymentView {
+        file, batch, payment, ..
+    } = view;
     let ultimate_debtor = match payment.ultimate_debtor == Party::default() {
         true => &batch.ultimate_debtor,
         false => &payment.ultimate_debtor,
     };
-    let mut parties = vec![
-        ("debtor_postal_address", &batch.debtor),
-        ("creditor_postal_address", &payment.creditor),
-        ("ultimate_debtor_postal_address", ultimate_debtor),
-        ("ultimate_creditor_postal_address", &payment.ultimate_creditor),
-    ];
-    parties.retain(|(_, party)| !party.postal_address.is_empty());
-    if parties.is_empty() {
-        return metadata;
-    }
-    let mut fields: serde_json::Value =
-        serde_json::from_str(&metadata).expect("the metadata is a JSON object");
-    for is_whole in [true, false] {
-        for (key, party) in &parties {
-            let mut address = address_json(party);
-            address.retain(|part, _| is_whole || ESSENTIAL_KEYS.contains(&part.as_str()));
-            fields[key] = address.into();
+    let mut fields = Map::new();
+    for (role, party) in [
+        ("initiator", &file.initiator),
+        ("debtor", &batch.debtor),
+        ("creditor", &payment.creditor),
+        ("ultimate_debtor", ultimate_debtor),
+        ("ultimate_creditor", &payment.ultimate_creditor),
+    ] {
+        let mut address = address_json(&party.postal_address);
+        address.retain(|part, _| is_whole || ESSENTIAL_KEYS.contains(&part.as_str()));
+        if !address.is_empty() {
+            fields.insert(format!("{role}_postal_address"), address.into());
         }
-        let text = fields.to_string();
-        if text.len() <= METADATA_BYTES_MAX {
-            return text;
+        if !party.countries_of_residence.is_empty() {
+            let countries = party.countries_of_residence.join(", ");
+            fields.insert(format!("{role}_country_of_residence"), countries.into());
         }
     }
-    metadata
+    for (role, parts) in batch.agent_addresses.iter().chain(&payment.agent_addresses) {
+        if !parts.is_empty() {
+            fields.insert(format!("{role}_postal_address"), address_json(parts).into());
+        }
+    }
+    fields
+}
+
+/// The metadata with further fields, if they fit.
+fn extended(metadata: &str, further: Map<String, Value>) -> Option<String> {
+    let mut fields: Map<String, Value> =
+        serde_json::from_str(metadata).expect("the metadata is a JSON object");
+    fields.extend(further);
+    Some(Value::Object(fields).to_string()).filter(|text| text.len() <= METADATA_BYTES_MAX)
 }
 
 /// `lines` is always a list, and another part only if the file repeats it.
-fn address_json(party: &Party) -> serde_json::Map<String, serde_json::Value> {
-    let mut address = serde_json::Map::new();
+fn address_json(parts: &[(String, String)]) -> Map<String, Value> {
+    let mut address = Map::new();
     for (_, key) in PARTS {
-        let stated = party.postal_address.iter().filter(|(part, _)| *part == key);
+        let stated = parts.iter().filter(|(part, _)| *part == key);
         let texts: Vec<&str> = stated.map(|(_, text)| text.as_str()).collect();
         let value = match texts[..] {
             [] => continue,

@@ -6,6 +6,7 @@
 //! An error in one payment becomes an issue of that payment. An error that makes ids or sums ambiguous
 //! rejects the whole file.
 
+mod agents;
 mod batch;
 mod remittance;
 
@@ -13,7 +14,7 @@ use crate::readers::verified_file::VerifiedFile;
 use bank_files::xml::{Cursor, Tag};
 use payment_model::walk::{self};
 use payment_model::{
-    AccountRef, Agent, Decimal, DeclaredTotals, Initiation, Issue, LocatedError, Pain001Version, Party,
+    AccountRef, Batch, Decimal, DeclaredTotals, Initiation, Issue, LocatedError, Pain001Version, Party,
     PaymentFile, PaymentsError, Progress, Proxy, Reason, SourceFormat, StatedAccount, Visitor, identifiers,
 };
 use text_input::{NamedEncoding, TextReader};
@@ -214,6 +215,8 @@ struct GroupHeader {
     message_id: Option<String>,
     created: Option<String>,
     initiator: Party,
+    /// What each batch starts with: the texts of the forwarding agent.
+    batch_template: Batch,
     issues: Vec<Issue>,
     declared_totals: DeclaredTotals,
 }
@@ -253,11 +256,21 @@ fn parse_initiation(
             "GrpHdr" if header.is_some() => return Err(cursor.content_error("occurs twice")),
             "GrpHdr" => {
                 header_line = cursor.line();
-                header = Some(parse_group_header(cursor)?);
+                let parsed = parse_group_header(cursor)?;
+                if batch_count > 0 && parsed.batch_template != Batch::default() {
+                    return Err(
+                        cursor.content_error("GrpHdr has a FwdgAgt, so it must come before the payments")
+                    );
+                }
+                header = Some(parsed);
             }
             "PmtInf" => {
                 cursor.append_index_to_path(batch_count + 1);
-                let (batch, payment_count) = batch::parse_batch(cursor, batch_count, visitor)?;
+                let template = header
+                    .as_ref()
+                    .map(|it| it.batch_template.clone())
+                    .unwrap_or_default();
+                let (batch, payment_count) = batch::parse_batch(cursor, template, batch_count, visitor)?;
                 repeated.payment_count += payment_count;
                 repeated.add(&batch, payment_count, batch.line)?;
                 visitor(walk::WalkEvent::BatchEnd(batch_count, &batch))?;
@@ -303,6 +316,7 @@ fn parse_group_header(cursor: &mut Cursor<'_>) -> Result<GroupHeader, PaymentsEr
             header.initiator = parse_party(cursor)?;
             Ok(())
         }
+        "FwdgAgt" => batch::read_agent_of_batch(cursor, "forwarding_agent", &mut header.batch_template),
         _ => Ok(()),
     })?;
     header.declared_totals = parse_declared_totals(cursor, "GrpHdr", raw_totals, &mut header.issues);
@@ -382,6 +396,7 @@ fn parse_party(cursor: &mut Cursor<'_>) -> Result<Party, PaymentsError> {
     cursor.visit_unique_children(&["Nm", "Id"], |cursor, tag| match tag.name() {
         "Nm" => cursor.read_text_into(&mut party.name),
         "PstlAdr" => crate::readers::postal_address::read(cursor, &mut party),
+        "CtryOfRes" => cursor.collect_texts(&[], &mut party.countries_of_residence),
         // Id/OrgId|PrvtId/{AnyBIC, BICOrBEI, LEI, Othr/Id}: the first one is enough to distinguish parties.
         "Id" => cursor.visit_unique_children(&["OrgId", "PrvtId"], |cursor, _| {
             cursor.visit_unique_children(&["AnyBIC", "BICOrBEI", "LEI"], |cursor, tag| match tag.name() {
@@ -411,73 +426,9 @@ fn read_text_if_unset(cursor: &mut Cursor<'_>, target: &mut Option<String>) -> R
     Ok(())
 }
 
-/// Parses a bank. Its BIC element is `BIC` up to version 03 and `BICFI` afterwards; both are accepted in
-/// every version. Its name is added to `names`.
-fn parse_agent(
-    cursor: &mut Cursor<'_>,
-    reason: Reason,
-    issues: &mut Vec<Issue>,
-    names: &mut Vec<String>,
-) -> Result<Agent, PaymentsError> {
-    let mut agent = Agent::default();
-    let mut bic = None;
-    cursor.visit_unique_children(&["FinInstnId"], |cursor, tag| match tag.name() {
-        "FinInstnId" => {
-            cursor.visit_unique_children(&["BIC", "BICFI", "ClrSysMmbId"], |cursor, tag| match tag.name() {
-                "BIC" | "BICFI" => {
-                    let path = cursor.path().to_owned();
-                    cursor.read_text_into(&mut bic)?;
-                    if let Some(text) = &bic {
-                        match identifiers::parse_bic(text) {
-                            Ok(bic) => agent.bic = Some(bic),
-                            Err(error) => {
-                                let line = cursor.line();
-                                issues.push(Issue {
-                                    line,
-                                    path,
-                                    reason,
-                                    text: format!("{text:?} {error}"),
-                                });
-                            }
-                        }
-                    }
-                    Ok(())
-                }
-                "Nm" => read_name_into(cursor, names),
-                "ClrSysMmbId" => {
-                    cursor.visit_unique_children(&["MmbId", "ClrSysId"], |cursor, tag| match tag.name() {
-                        "MmbId" => cursor.read_text_into(&mut agent.member_id),
-                        "ClrSysId" => read_code_into(cursor, &mut agent.clearing_system),
-                        _ => Ok(()),
-                    })
-                }
-                _ => Ok(()),
-            })
-        }
-        _ => Ok(()),
-    })?;
-    Ok(agent)
-}
-
 fn read_name_into(cursor: &mut Cursor<'_>, names: &mut Vec<String>) -> Result<(), PaymentsError> {
     names.push(cursor.read_text()?);
     Ok(())
-}
-
-/// Reads only the name and the BIC of a bank that does not route the payment.
-fn read_agent_name_into(
-    cursor: &mut Cursor<'_>,
-    names: &mut Vec<String>,
-    bics: &mut Vec<String>,
-) -> Result<(), PaymentsError> {
-    cursor.visit_children(|cursor, tag| match tag.name() {
-        "FinInstnId" => cursor.visit_children(|cursor, tag| match tag.name() {
-            "Nm" => read_name_into(cursor, names),
-            "BIC" | "BICFI" => cursor.collect_texts(&[], bics),
-            _ => Ok(()),
-        }),
-        _ => Ok(()),
-    })
 }
 
 /// Reads the choice between a standard code and a proprietary one.

@@ -1,4 +1,4 @@
-//! Reads a party's `PstlAdr`.
+//! Reads the `PstlAdr` of a party or a bank.
 
 use bank_files::xml::Cursor;
 use payment_model::{Party, PaymentsError};

@@ -183,3 +183,52 @@ fn interrupted_import_is_completed_by_the_next_one() {
         assert_eq!(net_balance(&ledger, own_account_id(&own_iban(1), "EUR")), 8_000);
     }
 }
+
+#[test]
+fn the_addresses_of_banks_are_stored_and_do_not_change_a_payments_identity() {
+    let address = "<PstlAdr><TwnNm>Tehran</TwnNm><Ctry>IR</Ctry></PstlAdr>";
+    let file = |banks: &str, residence: &str| {
+        let mut payment = test_payment("E1", "100", "EUR", &own_iban(2));
+        payment.extra_xml = banks.to_owned();
+        pain001("M1", &own_iban(1), &[payment]).replace("</Cdtr>", &format!("{residence}</Cdtr>"))
+    };
+    let whole = file(
+        &format!(
+            "<IntrmyAgt2><FinInstnId>{address}</FinInstnId></IntrmyAgt2>\
+             <CdtrAgt><FinInstnId>{address}</FinInstnId><BrnchId><Nm>Harbour</Nm>{address}</BrnchId></CdtrAgt>"
+        ),
+        "<CtryOfRes>IR</CtryOfRes>",
+    );
+    let import = |files: &[&str]| {
+        let mut ledger = MemoryLedger::default();
+        fund(&mut ledger, &[(&own_iban(1), "EUR", "500.00")]);
+        for (xml, expected) in files.iter().zip(["ACSC", "again"]) {
+            assert_eq!(
+                statuses(&import_xml(&mut ledger, xml).expect("the import succeeds")),
+                [expected]
+            );
+        }
+        let stored = ledger
+            .applied_transfers(|_| true)
+            .last()
+            .expect("the payment is booked");
+        (stored.transfer.id, stored.metadata_json())
+    };
+    let (id, metadata) = import(&[&whole]);
+    for role in ["intermediary_agent_2", "creditor_agent", "creditor_agent_branch"] {
+        assert_eq!(
+            metadata[format!("{role}_postal_address")]["country"],
+            "IR",
+            "{role}"
+        );
+    }
+    assert_eq!(metadata["creditor_country_of_residence"], "IR");
+    assert_eq!(metadata["other_names"][0], "Harbour");
+    assert_eq!(import(&[&file("", ""), &whole]).0, id);
+
+    let (_, metadata) = import(&[&whole.replace("Tehran", &"n".repeat(1_500))]);
+    assert_eq!(
+        metadata["names_omitted"], true,
+        "screening must learn of the missing addresses"
+    );
+}

@@ -1,8 +1,9 @@
 //! Parses `PmtInf` and `CdtTrfTxInf`: the payments of one debtor.
 
+use super::agents::{AgentTexts, parse_agent, read_other_agent};
 use super::{
-    RawTotals, issue_at, parse_account, parse_agent, parse_declared_totals, parse_party,
-    read_agent_name_into, read_code_into, read_id_into, remittance,
+    RawTotals, issue_at, parse_account, parse_declared_totals, parse_party, read_code_into, read_id_into,
+    remittance,
 };
 use bank_files::xml::Cursor;
 use payment_model::{
@@ -41,12 +42,13 @@ const PAYMENT_UNIQUE_CHILDREN: &[&str] = &[
 /// Returns the batch and the number of its payments.
 pub(super) fn parse_batch(
     cursor: &mut Cursor<'_>,
+    template: Batch,
     batch_index: usize,
     visitor: &mut Visitor<'_>,
 ) -> Result<(Batch, usize), PaymentsError> {
     let mut batch = Batch {
         line: cursor.line(),
-        ..Batch::default()
+        ..template
     };
     let (mut id, mut method, mut batch_booking) = (None, None, None);
     let mut payment_count = 0;
@@ -81,13 +83,15 @@ pub(super) fn parse_batch(
                 batch.batch_booking = matches!(batch_booking.as_deref(), Some("true" | "1"));
             }
             "DbtrAgt" => {
-                batch.debtor_agent = parse_agent(
-                    cursor,
-                    Reason::DebtorAgent,
-                    &mut batch.issues,
-                    &mut batch.other_names,
-                )?
+                let texts = AgentTexts {
+                    role: "debtor_agent",
+                    names: &mut batch.other_names,
+                    addresses: &mut batch.agent_addresses,
+                };
+                batch.debtor_agent = parse_agent(cursor, Reason::DebtorAgent, &mut batch.issues, texts)?;
             }
+            "DbtrAgtAcct" => cursor.collect_texts(&["IBAN", "Id"], &mut batch.other_agents)?,
+            "ChrgsAcctAgt" => read_agent_of_batch(cursor, "charges_agent", &mut batch)?,
             "CdtTrfTxInf" => {
                 let index = payment_count;
                 payment_count += 1;
@@ -136,6 +140,20 @@ pub(super) fn parse_batch(
         ));
     }
     Ok((batch, payment_count))
+}
+
+/// Reads a bank that concerns all payments of the batch, but routes none.
+pub(super) fn read_agent_of_batch(
+    cursor: &mut Cursor<'_>,
+    role: &str,
+    batch: &mut Batch,
+) -> Result<(), PaymentsError> {
+    let texts = AgentTexts {
+        role,
+        names: &mut batch.other_names,
+        addresses: &mut batch.agent_addresses,
+    };
+    read_other_agent(cursor, texts, &mut batch.other_agents)
 }
 
 fn parse_category_purpose(cursor: &mut Cursor<'_>) -> Result<Option<String>, PaymentsError> {
@@ -196,15 +214,22 @@ fn parse_payment(cursor: &mut Cursor<'_>, number: usize) -> Result<Payment, Paym
                 parse_amount(cursor, &mut payment)?;
             }
             "CdtrAgt" => {
-                payment.creditor_agent = parse_agent(
-                    cursor,
-                    Reason::CreditorAgent,
-                    &mut payment.issues,
-                    &mut payment.other_names,
-                )?
+                let texts = AgentTexts {
+                    role: "creditor_agent",
+                    names: &mut payment.other_names,
+                    addresses: &mut payment.agent_addresses,
+                };
+                payment.creditor_agent =
+                    parse_agent(cursor, Reason::CreditorAgent, &mut payment.issues, texts)?;
             }
-            "IntrmyAgt1" | "IntrmyAgt2" | "IntrmyAgt3" => {
-                read_agent_name_into(cursor, &mut payment.other_names, &mut payment.other_agents)?
+            element @ ("IntrmyAgt1" | "IntrmyAgt2" | "IntrmyAgt3") => {
+                let role = element.replace("IntrmyAgt", "intermediary_agent_");
+                let texts = AgentTexts {
+                    role: &role,
+                    names: &mut payment.other_names,
+                    addresses: &mut payment.agent_addresses,
+                };
+                read_other_agent(cursor, texts, &mut payment.other_agents)?;
             }
             "IntrmyAgt1Acct" | "IntrmyAgt2Acct" | "IntrmyAgt3Acct" | "CdtrAgtAcct" => {
                 cursor.collect_texts(&["IBAN", "Id"], &mut payment.other_agents)?

@@ -35,6 +35,7 @@ fn parse_structured(cursor: &mut Cursor<'_>, payment: &mut Payment) -> Result<()
             _ => Ok(()),
         }),
         "RfrdDocAmt" => parse_document_amounts(cursor, &mut document),
+        "Invcr" | "Invcee" | "GrnshmtRmt" => cursor.collect_texts(&["Nm"], &mut payment.other_names),
         "AddtlRmtInf" => read_line(cursor, &mut payment.remittance).map(drop),
         _ => Ok(()),
     })?;

@@ -46,6 +46,7 @@ mod enforcer;
 mod error;
 mod explain;
 mod gateway;
+mod holder_screening;
 pub mod login;
 mod name_screening;
 mod outbound;

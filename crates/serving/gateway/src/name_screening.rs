@@ -53,6 +53,28 @@ pub(crate) fn holder(account: u128, metadata: &ledger::EncryptedMetadata) -> Sub
 }
 
 impl Enforcer {
+    /// The text of an earlier transfer, as that of a new payment.
+    fn inherited_subject(
+        &self,
+        payment: Transfer,
+        earlier: &node::TransferView,
+    ) -> Result<Subject, ReadError> {
+        if earlier.withheld == Some(node::Withheld::KeyUnavailable) {
+            self.node.key_set()?;
+        }
+        let text = node::PlainText {
+            metadata: Some(earlier.metadata.clone().unwrap_or_else(|| b"{}".to_vec())),
+            reference: earlier.reference.clone(),
+        };
+        let sealed = self.node.encrypt_event_text(None, &[], None, text);
+        Ok(Subject {
+            target: Target::Payment(payment.id.0),
+            transfer: Some(payment),
+            with_reference: earlier.reference.as_ref().map(|_| sealed.clone()),
+            text: SubjectText::Stored(sealed),
+        })
+    }
+
     /// A refund pays the parties of its original, whose names may have been listed since.
     pub(crate) async fn refund_subjects(&self, refunds: &[Transfer]) -> Result<Vec<Subject>, ReadError> {
         let originals = refunds.iter().map(|refund| TransferId(refund.user_data_128));
@@ -63,19 +85,8 @@ impl Enforcer {
         for refund in refunds {
             let lineage = by_id.get(&refund.user_data_128).map(|it| ancestry.lineage(it));
             for view in lineage.unwrap_or_default() {
-                if view.withheld == Some(node::Withheld::KeyUnavailable) {
-                    self.node.key_set()?;
-                }
                 if screened.insert(view.row.transfer.id) {
-                    subjects.push(Subject {
-                        target: Target::Payment(refund.id.0),
-                        transfer: Some(*refund),
-                        with_reference: None,
-                        text: SubjectText::Stored(
-                            self.node
-                                .encrypt_metadata(view.metadata.as_deref().unwrap_or(b"{}")),
-                        ),
-                    });
+                    subjects.push(self.inherited_subject(*refund, view)?);
                 }
             }
             // One hit fails a whole chain, so each chain needs each text once.
@@ -103,23 +114,11 @@ impl Enforcer {
                 .flatten()
                 .filter(|it| screened.insert(it.row.transfer.id))
             {
-                if view.withheld == Some(node::Withheld::KeyUnavailable) {
-                    self.node.key_set()?;
-                }
-                let text = node::PlainText {
-                    metadata: Some(view.metadata.clone().unwrap_or_else(|| b"{}".to_vec())),
-                    reference: view.reference.clone(),
+                let total = Transfer {
+                    amount: mark.total,
+                    ..*renewal
                 };
-                let sealed = self.node.encrypt_event_text(None, &[], None, text);
-                subjects.push(Subject {
-                    target: Target::Payment(renewal.id.0),
-                    transfer: Some(Transfer {
-                        amount: mark.total,
-                        ..*renewal
-                    }),
-                    with_reference: view.reference.as_ref().map(|_| sealed.clone()),
-                    text: SubjectText::Stored(sealed),
-                });
+                subjects.push(self.inherited_subject(total, view)?);
             }
         }
         Ok(subjects)
@@ -149,7 +148,10 @@ impl Enforcer {
         let subjects = self
             .subjects_of_transfers(request.deadline, transfers, texts, is_refund)
             .await?;
-        self.screen_and_list_named(request, subjects).await
+        let has_text = !subjects.is_empty();
+        let (screened, named) = self.screen_and_list_named(request, subjects).await?;
+        let screened = self.with_holders(request.deadline, &transfers.events, screened, has_text);
+        Ok((Box::pin(screened).await?, named))
     }
 
     /// Everything that is screened for these transfers.
@@ -240,7 +242,8 @@ impl Enforcer {
         if screened.is_none() && !payment_subjects(transfers, &[]).is_empty() {
             return Err(SubmitError::ScreeningUnavailable.into());
         }
-        let hits = screened.unwrap_or_default().findings;
+        let mut hits = screened.unwrap_or_default().findings;
+        hits.retain(|it| !it.key.is_empty());
         for hits in hits.chunks(compliance_jobs::FINDINGS_PER_COMMAND) {
             let ids: Vec<TransferId> = hits
                 .iter()

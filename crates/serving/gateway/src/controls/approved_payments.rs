@@ -62,8 +62,10 @@ impl Controls {
         let access = self.node.access();
         let maker = access.actor(ActorId(proposal.maker.into()));
         let sender = maker.map(|it| it.name.clone()).unwrap_or_default();
+        let has_text = !subjects.is_empty();
         let screened = self.compliance.screen(subjects, sender, deadline).await?;
-        Ok(screened.map(|(screened, _)| screened))
+        let screened = screened.map(|(screened, _)| screened);
+        Box::pin(self.with_holders(deadline, &events.events, screened, has_text)).await
     }
 
     /// Connects the node with the other shards. The returned future does its background work for them.

@@ -23,6 +23,9 @@ fn only_work_that_needs_a_stopped_shard_is_refused() {
     assert_eq!(send(&first, "", &holds), ["created", "created"]);
     let (booked, refused) = (ids.transfer(12, [0, 1], 1), ids.transfer(13, [0, 1], 1));
     assert_eq!(send(&first, "", std::slice::from_ref(&booked)), ["created"]);
+    let holder =
+        json!({ "id": ids.on(2, 3), "ledger": 1, "code": 1, "metadata": { "name": "Orlo Vantrek" } });
+    first.post("/v1/accounts", &json!({ "accounts": [holder] }).to_string());
     drop(second);
 
     let directory = tempfile::tempdir().unwrap();
@@ -35,6 +38,12 @@ fn only_work_that_needs_a_stopped_shard_is_refused() {
     eventually(|| first.get("/v1/screening")["rescreening"] == true);
     import.kill().unwrap();
     import.wait().unwrap();
+    // The rescreen is still waiting for shard 1.
+    let to_holder = with(
+        ids.transfer(15, [0, 2], 1),
+        &json!({ "credit_account_id": ids.on(2, 3) }),
+    );
+    assert_eq!(send(&first, "", &[to_holder]), ["compliance"]);
     // This succeeds once shard 0 has noticed the outage, and shard 2 has the list.
     let spare = json!({ "id": ids.on(2, 2), "ledger": 1, "code": 1 });
     first.post("/v1/accounts", &json!({ "accounts": [spare] }).to_string());

@@ -16,7 +16,7 @@ const DATA_DIRECTORY: &str = "/var/tmp";
 /// The arguments of `shanraq tools bench` for each training run.
 const TRAINING: &[&str] = &[
     "--workload=real-payments --all-controls --accounts=200000 --transfers=600000",
-    "--workload=real-payments --all-controls --accounts=10000 --transfers=60000 --variant=remittance",
+    "--workload=real-payments --all-controls --accounts=10000 --transfers=60000 --variant=new-names",
     "--workload=real-payments --all-controls --accounts=10000 --transfers=20000 --variant=single",
     "--workload=batch --transfers=2000000",
     "--workload=batch-random --transfers=2000000",

@@ -50,8 +50,6 @@ pub struct RealPaymentArgs {
 enum Variant {
     /// Both parties of every payment are new.
     NewNames,
-    /// The remittance text is screened too.
-    Remittance,
     /// A list is imported as the reported half begins.
     ListUpdate,
     /// In place of the second half, up to 10,000 payments are sent one at a time, in turns with bare transfers.
@@ -146,10 +144,6 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         "forgotten_payments",
         metric(&metrics, "shanraq_aml_forgotten_payments_total"),
     );
-    bench.add_result(
-        "dropped_alerts",
-        metric(&metrics, "shanraq_aml_dropped_alerts_total"),
-    );
     outcome.transfers = outcome.transfers.saturating_sub(outcome.errors);
     outcome.errors = [&first_half, &outcome]
         .iter()
@@ -199,8 +193,6 @@ pub fn enable_controls(
     population: &Population,
     payments: u64,
 ) -> Result<()> {
-    let fields = Vec::from_iter((options.variant == Some(Variant::Remittance)).then_some("remittance"));
-    admin.put("/v1/screening", &json!({ "fields": fields }))?;
     for path in &options.lists {
         let imported = read_list(path).and_then(|it| admin.post_file("/v1/screening/lists", &it));
         imported.with_context(|| format!("--list {}", path.display()))?;
@@ -299,14 +291,16 @@ async fn send_singly(
     Ok(real)
 }
 
-fn metric(metrics: &str, name: &str) -> Option<f64> {
-    let series = metrics
+fn series(metrics: &str, name: &str) -> impl Iterator<Item = f64> {
+    metrics
         .lines()
-        .filter_map(|line| line.strip_prefix(name))
-        .filter(|it| it.starts_with([' ', '{']));
-    series
-        .filter_map(|it| it.rsplit(' ').next()?.parse().ok())
-        .reduce(f64::min)
+        .filter_map(move |line| line.strip_prefix(name))
+        .filter(|it| it.starts_with([' ', '{']))
+        .filter_map(|it| it.rsplit(' ').next()?.parse::<f64>().ok())
+}
+
+fn metric(metrics: &str, name: &str) -> Option<f64> {
+    series(metrics, name).reduce(f64::min)
 }
 
 /// Waits until the background work has covered everything that was sent, and returns the server's metrics.
@@ -321,15 +315,28 @@ async fn catch_up(bench: &mut Bench<'_>, admin: &AdminClient) -> Result<String> 
     wait_for_controls(admin, sent_at).await
 }
 
-/// Waits until monitoring has covered what was sent by `sent_at`, and the archive the journal. Returns the server's metrics.
+/// Waits until monitoring has covered what was sent by `sent_at`, and the archive the journal. Returns the server's metrics,
+/// or fails if monitoring has dropped an alert.
 pub async fn wait_for_controls(admin: &AdminClient, sent_at: Instant) -> Result<String> {
     wait_for_archive(admin).await?;
-    poll_metrics(admin, "monitoring", |asked_at, metrics| {
+    let metrics = poll_metrics(admin, "monitoring", |asked_at, metrics| {
         // The lag is rounded down to whole seconds.
         metric(metrics, "shanraq_aml_lag_seconds")
             .is_some_and(|lag_s| lag_s + 1.0 <= (asked_at - sent_at).as_secs_f64())
     })
-    .await
+    .await?;
+    ensure_no_dropped_alerts(&metrics)?;
+    Ok(metrics)
+}
+
+/// A rate that was reached by dropping alerts is no result.
+fn ensure_no_dropped_alerts(metrics: &str) -> Result<()> {
+    let dropped: f64 = series(metrics, "shanraq_aml_dropped_alerts_total").sum();
+    ensure!(
+        dropped == 0.0,
+        "monitoring has dropped {dropped} alerts, so the run does not count"
+    );
+    Ok(())
 }
 
 pub async fn wait_for_archive(admin: &AdminClient) -> Result<()> {
@@ -373,5 +380,22 @@ async fn wait_until_idle(bench: &Bench<'_>) {
         if bench.server.cpu_seconds() - before < IDLE_CORES_MAX * INTERVAL.as_secs_f64() {
             return;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ensure_no_dropped_alerts;
+
+    #[test]
+    fn a_dropped_alert_on_any_shard_fails_the_run() {
+        let none = "shanraq_aml_dropped_alerts_total{shard=\"0\"} 0\n";
+        assert!(ensure_no_dropped_alerts(none).is_ok());
+        assert!(
+            ensure_no_dropped_alerts(&format!(
+                "{none}shanraq_aml_dropped_alerts_total{{shard=\"1\"}} 1\n"
+            ))
+            .is_err()
+        );
     }
 }

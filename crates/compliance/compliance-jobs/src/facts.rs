@@ -18,7 +18,12 @@ impl Service {
         let (controls, metrics) = (self.node.controls(), &self.metrics);
         let (compliance, screening) = (controls.compliance(), controls.compliance().screening());
         let time = |until: &AtomicU64| Some(until.load(Relaxed)).filter(|until| *until > 0);
+        let settings = &screening.settings;
+        let mut fields = settings.fields.clone();
+        fields.extend(settings.default_fields().map(str::to_owned));
         facts.screening = screening.is_on().then(|| Screening {
+            fields: fields.into_iter().collect(),
+            removed_fields: settings.removed_fields.iter().cloned().collect(),
             lists: screening.lists.values().map(list_facts).collect(),
             cannot_load: metrics.cannot_screen.load(Relaxed),
             is_rescreen_due: screening.is_rescreen_due(),

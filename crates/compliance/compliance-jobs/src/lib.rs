@@ -7,7 +7,7 @@
 //! # File map
 //!
 //! - Screening: `screener.rs`. Which fields hold names: `names.rs`. Cleared hits: `screener/run.rs`.
-//! - Country rules: `screener/countries.rs`. List updates: `screener/updates.rs`, `rescreen.rs`.
+//! - Country rules: `screener/countries.rs`. List updates: `screener/updates.rs`, `rescreen.rs`, `screener/holders.rs`.
 //! - Feeding transaction monitoring: `monitoring.rs`. Its backpressure: `monitoring/backpressure.rs`.
 //! - Reconciliation books: `books.rs`. Totals by accounting date: `dated_books.rs`.
 //! - Seals of closed periods: `periods.rs`, `seal_checks.rs`. Integrity checks: `integrity.rs`.
@@ -37,7 +37,7 @@ pub use coverage::{Coverage, NameCount};
 pub use dated_books::{CodeTotals, DatedBooks, Posted, sum_by_code};
 pub use facts::outdated_edition;
 pub use monitoring::BookedText;
-pub use names::names_somebody_new;
+pub use names::{default_field_of, names_somebody_new};
 pub use periods::{ClosedLedger, ClosedLine, DatedFigures};
 pub use rescreen::FINDINGS_PER_COMMAND;
 pub use screener::{Evidence, ListUpdate, PreparedUpdate, Screener, Subject, SubjectText, summarize_list};

@@ -1,21 +1,23 @@
-//! Finds the names, BICs, account numbers and address lines of parties in JSON metadata.
+//! Finds the names, BICs, account numbers and address lines of parties in JSON metadata, and its free text.
 //!
 //! Keys are compared without case, `_`, `-`, spaces and a number at their end. The text is read as a stream, so a repeated key cannot hide an
 //! earlier value.
 
 mod address_lines;
+mod fields;
 mod flat;
 mod kinds;
 mod siblings;
 
 pub(crate) use address_lines::{address_of, join_address_lines};
+pub(crate) use fields::TextFields;
+pub use fields::default_field_of;
 pub(crate) use flat::{FlatFinder, to_names};
 
 use payment_view::Fields;
 use screening::TextKind;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use siblings::Meaning;
-use std::collections::BTreeSet;
 use std::fmt;
 
 /// The endings of the keys whose text names a party.
@@ -62,6 +64,8 @@ pub(crate) struct Name {
     pub field: String,
     pub text: String,
     pub kind: TextKind,
+    /// Free text is searched for the names that it contains, but does not say who the parties are.
+    pub is_free_text: bool,
 }
 
 impl Name {
@@ -71,12 +75,13 @@ impl Name {
             field,
             text,
             kind: TextKind::Name,
+            is_free_text: false,
         }
     }
 
     /// What the text is if it can reveal a country. That depends on its keys, even where they make it a name.
     pub(crate) fn kind_of_location(&self) -> Option<TextKind> {
-        if !self.is_name() {
+        if self.kind != TextKind::Name {
             // The codes of states and short postcodes look like those of countries.
             let is_other_code = self.text.trim().len() <= 3
                 && !["country", "ctry", "line"]
@@ -97,9 +102,14 @@ impl Name {
         .or(Some(TextKind::Name))
     }
 
-    /// False for an identifier or an address.
+    /// Whether the text may continue in the next item of its array, or in the next numbered field.
+    pub(crate) fn is_line(&self) -> bool {
+        self.kind == TextKind::Address || self.is_free_text
+    }
+
+    /// False for an identifier, an address or free text.
     pub(crate) fn is_name(&self) -> bool {
-        self.kind == TextKind::Name
+        self.kind == TextKind::Name && !self.is_free_text
     }
 }
 
@@ -109,20 +119,19 @@ pub(crate) fn fold(key: &str) -> String {
         .replace(['_', '-', ' ', char::REPLACEMENT_CHARACTER], "")
 }
 
-/// All names in the JSON text, followed by its identifiers and address lines. `extra_fields` are folded keys or dotted
-/// paths, under which all text is screened.
+/// All names in the JSON text, followed by its identifiers, address lines and free text.
 ///
 /// Returns `None` if the text cannot be read even after a repair.
-pub(crate) fn find(json: &[u8], extra_fields: &BTreeSet<String>) -> Option<Vec<Name>> {
+pub(crate) fn find(json: &[u8], text_fields: &TextFields) -> Option<Vec<Name>> {
     // Erased text is empty.
     if json.is_empty() {
         return Some(Vec::new());
     }
     let json = wire::metadata::try_repair(json)?;
     let (mut names, mut joined) = (Vec::<Name>::new(), Vec::<Name>::new());
-    let mut others = Vec::new();
+    let mut others = Vec::<Name>::new();
     let walker = Walker {
-        extra_fields,
+        text_fields,
         names: &mut names,
         joined: &mut joined,
         others: &mut others,
@@ -139,13 +148,12 @@ pub(crate) fn find(json: &[u8], extra_fields: &BTreeSet<String>) -> Option<Vec<N
     let mut readings = Vec::new();
     for name in names
         .iter()
+        .chain(others.iter().filter(|it| it.is_free_text))
         .filter(|name| name.text.contains(char::REPLACEMENT_CHARACTER))
     {
-        readings.extend(["", " "].map(|gap| {
-            Name::new(
-                name.field.clone(),
-                name.text.replace(char::REPLACEMENT_CHARACTER, gap),
-            )
+        readings.extend(["", " "].map(|gap| Name {
+            text: name.text.replace(char::REPLACEMENT_CHARACTER, gap),
+            ..name.clone()
         }));
     }
     names.extend(readings);
@@ -157,7 +165,7 @@ pub(crate) fn find(json: &[u8], extra_fields: &BTreeSet<String>) -> Option<Vec<N
 /// Whether `stated` has a name, an account number or an address that `known` does not have under the same key.
 #[must_use]
 pub fn names_somebody_new(stated: &[u8], known: &[u8]) -> bool {
-    let [stated, known] = [stated, known].map(|json| find(json, &BTreeSet::new()));
+    let [stated, known] = [stated, known].map(|json| find(json, &TextFields::default()));
     let is_known = |name: &Name| {
         let mut candidates = known.iter().flatten().filter(|it| it.field == name.field);
         name.kind == TextKind::Place || candidates.any(|it| Fields::is_same_text(&it.text, &name.text))
@@ -166,7 +174,7 @@ pub fn names_somebody_new(stated: &[u8], known: &[u8]) -> bool {
 }
 
 /// The hash of a payment's whole text, if an import had to leave out a part of it that is screened.
-pub(crate) fn omitted_text(json: &[u8], extra_fields: &BTreeSet<String>) -> Option<String> {
+pub(crate) fn omitted_text(json: &[u8], text_fields: &TextFields) -> Option<String> {
     #[derive(serde::Deserialize)]
     struct Truncation {
         whole_sha256: String,
@@ -180,7 +188,7 @@ pub(crate) fn omitted_text(json: &[u8], extra_fields: &BTreeSet<String>) -> Opti
         return None;
     }
     let it: Truncation = serde_json::from_slice(json).ok()?;
-    (it.names_omitted || it.remittance_omitted > 0 && extra_fields.contains("remittance"))
+    (it.names_omitted || it.remittance_omitted > 0 && text_fields.covers("remittance"))
         .then_some(it.whole_sha256)
 }
 
@@ -192,15 +200,17 @@ enum Role {
     Configured,
     /// Text here is a name or a part of one, under a key that only [`siblings`] knows.
     Related,
+    /// Text here and below is free text, unless its key says what else it is.
+    FreeText,
     Other,
 }
 
 struct Walker<'a> {
-    extra_fields: &'a BTreeSet<String>,
+    text_fields: &'a TextFields,
     names: &'a mut Vec<Name>,
     /// Kept apart from `names`, so that no joined name is joined again.
     joined: &'a mut Vec<Name>,
-    /// Identifiers and address lines, which are never joined.
+    /// Identifiers, address lines and free text, which are never joined to a name.
     others: &'a mut Vec<Name>,
     /// What text here is, unless `role` makes it a name.
     kind: Option<TextKind>,
@@ -211,7 +221,7 @@ struct Walker<'a> {
 impl Walker<'_> {
     fn child<'b>(&'b mut self, path: &'b str, role: Role) -> Walker<'b> {
         Walker {
-            extra_fields: self.extra_fields,
+            text_fields: self.text_fields,
             names: self.names,
             joined: self.joined,
             others: self.others,
@@ -222,18 +232,25 @@ impl Walker<'_> {
     }
 
     fn add_other(self, text: &str) {
-        if let Some(kind) = self.kind {
+        let path = self.path;
+        let stated = || Name::new(path.to_owned(), text.to_owned());
+        let is_free_text = match self.kind {
+            Some(kind) => {
+                self.others.push(Name { kind, ..stated() });
+                kinds::is_agent(&fold(path)) && kinds::may_name_bank(text)
+            }
+            None => self.role == Role::FreeText,
+        };
+        if is_free_text {
             self.others.push(Name {
-                field: self.path.to_owned(),
-                text: text.to_owned(),
-                kind,
+                is_free_text,
+                ..stated()
             });
         }
     }
 
     fn role_of(&self, key: &str, path: &str) -> Role {
-        let is_configured = !self.extra_fields.is_empty()
-            && (self.extra_fields.contains(key) || self.extra_fields.contains(&fold(path)));
+        let is_configured = self.text_fields.is_added(key, path);
         let stem = key.trim_end_matches(|character: char| character.is_ascii_digit());
         let names_party = PARTY_KEYS.iter().any(|it| stem.ends_with(it)) && !OTHER_NAMES.contains(&stem);
         // The keys below `name` are its forms or parts, as in `{"name": {"en": …}}`.
@@ -242,6 +259,7 @@ impl Walker<'_> {
         match () {
             () if is_configured || self.role == Role::Configured => Role::Configured,
             () if names_party && !kinds::names_place(stem) || is_form_of_name => Role::Name,
+            () if self.role == Role::FreeText || self.text_fields.is_free_text(key) => Role::FreeText,
             () => Role::Other,
         }
     }
@@ -275,7 +293,7 @@ impl<'de> Visitor<'de> for Walker<'_> {
     fn visit_str<E>(self, text: &str) -> Result<(), E> {
         match self.role {
             _ if text.trim().is_empty() => {}
-            Role::Other => self.add_other(text),
+            Role::Other | Role::FreeText => self.add_other(text),
             _ => self.names.push(Name::new(self.path.to_owned(), text.to_owned())),
         }
         Ok(())
@@ -307,9 +325,11 @@ impl<'de> Visitor<'de> for Walker<'_> {
                 parent => format!("{parent}.{key}"),
             };
             let (key, first_new) = (fold(&key), self.names.len());
-            let meaning = Meaning::of(&key, self.role != Role::Other);
+            let meaning = Meaning::of(&key, !matches!(self.role, Role::Other | Role::FreeText));
             let role = match self.role_of(&key, &path) {
-                Role::Other if meaning.is_some() || self.role == Role::Related && key == "full" => {
+                Role::Other | Role::FreeText
+                    if meaning.is_some() || self.role == Role::Related && key == "full" =>
+                {
                     Role::Related
                 }
                 role => role,
@@ -374,8 +394,7 @@ mod tests {
     use super::*;
 
     fn texts(json: &str, extra_fields: &[&str]) -> Vec<String> {
-        let extra_fields = extra_fields.iter().map(|field| fold(field)).collect();
-        find(json.as_bytes(), &extra_fields)
+        find(json.as_bytes(), &TextFields::with(extra_fields, &[]))
             .unwrap()
             .into_iter()
             .filter(Name::is_name)
@@ -465,7 +484,7 @@ mod tests {
         use TextKind::{Address, Identifier};
         for (json, expected) in [
             (
-                r#"{"creditor_agent":"A","swiftCode":"B"}"#,
+                r#"{"creditor_agent":"QUELDEFF","swiftCode":"B"}"#,
                 &[Identifier, Identifier][..],
             ),
             (
@@ -481,13 +500,34 @@ mod tests {
                 &[Address, Address],
             ),
         ] {
-            let found = find(json.as_bytes(), &BTreeSet::new()).unwrap();
+            let found = find(json.as_bytes(), &TextFields::default()).unwrap();
             assert_eq!(
                 found.iter().map(|it| it.kind).collect::<Vec<_>>(),
                 expected,
                 "{json}"
             );
         }
+    }
+
+    #[test]
+    fn free_text_and_the_names_of_agents_are_found_unless_their_field_is_removed() {
+        let json =
+            br#"{"remittance_info":["A"],"order":{"Description":"B"},"paymentReference":"C","preference":"D",
+            "creditor_agent":"E Bank","debtor_agent":"QUELDEFF","agent_2":"37040044","user_agent":"F G"}"#;
+        for (added, removed, expected) in [
+            (
+                &["Description"][..],
+                &["reference", "remittance"][..],
+                &["B", "E Bank"][..],
+            ),
+            (&[], &[], &["A", "B", "C", "E Bank"]),
+        ] {
+            let found = find(json, &TextFields::with(added, removed)).unwrap();
+            let free_texts = found.iter().filter(|it| it.is_free_text);
+            assert_eq!(Vec::from_iter(free_texts.map(|it| it.text.as_str())), expected);
+            assert!(!found.iter().any(Name::is_name));
+        }
+        assert!(!names_somebody_new(br#"{"remittance":"Returned"}"#, b"{}"));
     }
 
     #[test]
@@ -504,7 +544,7 @@ mod tests {
     #[test]
     fn metadata_that_cannot_be_parsed_is_told_from_metadata_without_names() {
         let json = format!(r#"{{"a":{}0{},"name":"A B"}}"#, "[".repeat(200), "]".repeat(200));
-        assert_eq!(find(json.as_bytes(), &BTreeSet::new()), None);
+        assert_eq!(find(json.as_bytes(), &TextFields::default()), None);
         assert!(texts("", &[]).is_empty());
     }
 }

@@ -2,6 +2,7 @@
 
 mod births;
 mod countries;
+mod holders;
 mod lanes;
 mod loading;
 mod own_numbers;
@@ -21,7 +22,6 @@ use ledger::{EncryptedMetadata, Transfer};
 use payment_view::StatedPayment;
 use screening::{Hit, List, Searcher, TextKind};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The lists and settings of one revision, ready for searching.
@@ -31,7 +31,7 @@ pub struct Screener {
     privacy_revision: u64,
     tables: Arc<Tables>,
     searcher: Searcher,
-    extra_fields: BTreeSet<String>,
+    text_fields: crate::names::TextFields,
     salt: String,
     country_rules: countries::CountryRules,
     dismisses_by_birth_date: bool,
@@ -95,7 +95,7 @@ impl Screener {
     }
 
     fn screens_references(&self) -> bool {
-        self.extra_fields.contains("reference")
+        self.text_fields.covers("reference")
     }
 
     /// A transfer's reference in the form of metadata, if references are screened.

@@ -26,7 +26,7 @@ fn country_rules_references_and_removed_names_stop_payments() {
     let bank = &mut Bank::start(2);
     let iranian = json!({ "creditor_account": "IR06 2960 0000 0010 0324 2000 01" });
     assert!(is_paid(bank, "metadata", iranian.clone()));
-    let settings = json!({ "refused_countries": ["Iran", "Crimea"], "reviewed_countries": ["by"], "fields": ["reference"] });
+    let settings = json!({ "refused_countries": ["Iran", "Crimea"], "reviewed_countries": ["by"] });
     bank.change("PUT", "/v1/screening", &settings);
     bank.admin.run_ok(&bank.list_import("Fenn Drubrakk\n"));
     bank.admin.run_ok(&bank.list_import("Oska Vrenholt\n"));

@@ -86,10 +86,14 @@ struct SetArgs {
     /// The lowest score of a hit, from 0.6 to 1.
     #[arg(long, value_parser = parse_threshold)]
     threshold: Option<f32>,
-    /// A further metadata key or dotted path to screen, or `reference`. May be repeated, and replaces all earlier ones. An empty
-    /// value only removes them.
+    /// A further metadata key or dotted path to screen, besides the default fields. May be repeated, and replaces all earlier
+    /// ones. An empty value only removes them.
     #[arg(long = "field")]
     fields: Option<Vec<String>>,
+    /// Stop screening these of the default fields: description, reference and remittance. Replaces the earlier ones, so an empty
+    /// value restores all three.
+    #[arg(long, value_name = "FIELDS", value_delimiter = ',')]
+    remove_fields: Option<Vec<String>>,
     /// Refuse the payments that involve these countries or territories, as in IR,KP,Crimea. Replaces the earlier ones.
     #[arg(long, value_name = "PLACES", value_delimiter = ',')]
     refuse_countries: Option<Vec<String>>,
@@ -116,6 +120,7 @@ impl SetArgs {
         SetScreening {
             threshold_percent: self.threshold.map(|it| (it * 100.0).round() as u32),
             fields: texts(&self.fields).map(values::List),
+            removed_fields: texts(&self.remove_fields).map(values::List),
             refused_countries: texts(&self.refuse_countries).map(values::List),
             reviewed_countries: texts(&self.review_countries).map(values::List),
             dismiss_by_birth_date: self.dismiss_by_birth_date,
@@ -414,10 +419,12 @@ fn print_status(status: &Response<ScreeningStatus>, json: bool) {
         }
     }
     println!("threshold {}", f64::from(status.threshold_percent) / 100.0);
-    status
-        .fields
-        .iter()
-        .for_each(|field| print_line(&format!("field {field}")));
+    for field in BTreeSet::from_iter(status.default_fields.iter().chain(&status.fields)) {
+        print_line(&format!("field {field}"));
+    }
+    for field in &status.removed_fields {
+        print_line(&format!("not screened: {field}"));
+    }
     for (rule, places) in [
         ("refuse", &status.refused_countries),
         ("review", &status.reviewed_countries),

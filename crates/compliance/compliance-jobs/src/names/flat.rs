@@ -1,19 +1,21 @@
 //! Finds the names in flat metadata without parsing it again. The payments of a batch have the same keys, so each key's
 //! meaning is worked out once.
 
-use super::{Meaning, Name, Role, Walker, fold, kinds, name_part};
+use super::{Meaning, Name, Role, TextFields, Walker, fold, kinds, name_part};
 use foldhash::HashMap;
 use payment_view::StatedPayment;
 use screening::TextKind;
-use std::collections::BTreeSet;
 
 /// What the text under a top-level key is.
 #[derive(Clone, Copy)]
 enum Content {
     Screened(TextKind),
+    FreeText,
+    /// An identifier, unless it is a bank's name.
+    Agent,
     Unscreened,
     /// Its reading depends on the other members.
-    PartOfName,
+    Part,
 }
 
 /// A member that is screened.
@@ -21,6 +23,7 @@ pub(crate) struct FlatText<'a> {
     key: &'a str,
     pub text: &'a str,
     pub kind: TextKind,
+    pub is_free_text: bool,
 }
 
 /// What [`super::find`] would return.
@@ -29,6 +32,7 @@ pub(crate) fn to_names(texts: &[FlatText<'_>]) -> Vec<Name> {
         field: it.key.to_owned(),
         text: it.text.to_owned(),
         kind: it.kind,
+        is_free_text: it.is_free_text,
     };
     let mut names: Vec<Name> = texts.iter().map(to_name).collect();
     names.sort_by_key(|it| !it.is_name());
@@ -36,7 +40,7 @@ pub(crate) fn to_names(texts: &[FlatText<'_>]) -> Vec<Name> {
     names
 }
 
-/// Use one finder with only one set of extra fields.
+/// Use one finder with only one set of text fields.
 #[derive(Default)]
 pub(crate) struct FlatFinder(HashMap<String, Content>);
 
@@ -45,7 +49,7 @@ impl FlatFinder {
     pub(crate) fn find<'a>(
         &mut self,
         stated: &'a StatedPayment,
-        extra_fields: &BTreeSet<String>,
+        text_fields: &TextFields,
     ) -> Option<Vec<FlatText<'a>>> {
         let mut found = Vec::with_capacity(8);
         for (key, text) in stated.flat()? {
@@ -54,26 +58,35 @@ impl FlatFinder {
                 None => *self
                     .0
                     .entry(key.to_owned())
-                    .or_insert(content_of(key, extra_fields)),
+                    .or_insert(content_of(key, text_fields)),
             };
-            match content {
-                Content::PartOfName => return None,
-                Content::Screened(_) if !text.is_ascii() && text.contains(char::REPLACEMENT_CHARACTER) => {
-                    return None;
-                }
-                Content::Screened(kind) if !text.trim().is_empty() => {
-                    found.push(FlatText { key, text, kind });
-                }
-                Content::Screened(_) | Content::Unscreened => {}
+            let kind = match content {
+                Content::Part => return None,
+                Content::Unscreened => continue,
+                Content::Agent if kinds::may_name_bank(text) => return None,
+                Content::Agent => TextKind::Identifier,
+                Content::FreeText => TextKind::Name,
+                Content::Screened(kind) => kind,
+            };
+            if !text.is_ascii() && text.contains(char::REPLACEMENT_CHARACTER) {
+                return None;
+            }
+            if !text.trim().is_empty() {
+                found.push(FlatText {
+                    key,
+                    text,
+                    kind,
+                    is_free_text: matches!(content, Content::FreeText),
+                });
             }
         }
         Some(found)
     }
 }
 
-fn content_of(path: &str, extra_fields: &BTreeSet<String>) -> Content {
+fn content_of(path: &str, text_fields: &TextFields) -> Content {
     let root = Walker {
-        extra_fields,
+        text_fields,
         names: &mut Vec::new(),
         joined: &mut Vec::new(),
         others: &mut Vec::new(),
@@ -84,11 +97,19 @@ fn content_of(path: &str, extra_fields: &BTreeSet<String>) -> Content {
     let key = fold(path);
     let meaning = Meaning::of(&key, false);
     if meaning.as_ref().is_some_and(Meaning::is_part) || name_part(Role::Other, &key).is_some() {
-        Content::PartOfName
-    } else if meaning.is_some() || root.role_of(&key, path) != Role::Other {
-        Content::Screened(TextKind::Name)
-    } else {
-        kinds::of(&key, None).map_or(Content::Unscreened, Content::Screened)
+        return Content::Part;
+    }
+    let role = root.role_of(&key, path);
+    if meaning.is_some() || !matches!(role, Role::Other | Role::FreeText) {
+        return Content::Screened(TextKind::Name);
+    }
+    match kinds::of(&key, None) {
+        Some(_) if kinds::is_agent(&key) => Content::Agent,
+        Some(kind) => Content::Screened(kind),
+        None if role == Role::Other => Content::Unscreened,
+        // Numbered lines are also screened as one text.
+        None if key.ends_with(char::is_numeric) => Content::Part,
+        None => Content::FreeText,
     }
 }
 
@@ -99,20 +120,23 @@ mod tests {
     #[test]
     fn flat_metadata_gives_the_same_names_as_the_general_reader() {
         let keys = "name creditor_name Payee-2 surname first_name fname payee_last name_en bank supplier iban creditor_agent \
-            address_1 address_2 town_name filename remittance order full";
+            address_1 address_2 town_name filename remittance remittance_2 reference_account order full";
         let keys: Vec<&str> = keys.split(' ').collect();
-        for extra_fields in [BTreeSet::new(), BTreeSet::from(["remittance".to_owned()])] {
+        for text_fields in [
+            TextFields::with(&[], &[]),
+            TextFields::with(&["order"], &["remittance"]),
+        ] {
             let (mut finder, mut compared) = (FlatFinder::default(), 0);
             for (first, second) in keys
                 .iter()
                 .flat_map(|first| keys.iter().map(move |second| (first, second)))
             {
-                for text in ["Anna", " ", "Jürgen Berg", "A\u{fffd}b"] {
+                for text in ["Anna", "QUELDEFF", " ", "Jürgen Berg", "A\u{fffd}b"] {
                     let json = format!(r#"{{"{first}":"{text}","{second}":"Berg"}}"#);
-                    if let Some(found) = finder.find(&StatedPayment::read(json.clone()), &extra_fields) {
+                    if let Some(found) = finder.find(&StatedPayment::read(json.clone()), &text_fields) {
                         assert_eq!(
                             Some(to_names(&found)),
-                            crate::names::find(json.as_bytes(), &extra_fields),
+                            crate::names::find(json.as_bytes(), &text_fields),
                             "{json}"
                         );
                         compared += 1;

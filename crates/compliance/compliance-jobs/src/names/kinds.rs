@@ -35,6 +35,21 @@ pub(super) fn names_place(key: &str) -> bool {
     ends_in(key, PLACE_NAMES)
 }
 
+/// Whether the key is that of a bank which a payment may identify by a code or by its name.
+pub(super) fn is_agent(key: &str) -> bool {
+    let stem = key.trim_end_matches(|it: char| it.is_ascii_digit());
+    ends_in(stem, &["agent", "agents", "agt"]) && !stem.ends_with("useragent")
+}
+
+/// Whether the text under an agent's key is no BIC, member id or account number. "QUELBANK" has the shape of a BIC too.
+pub(super) fn may_name_bank(text: &str) -> bool {
+    let is_code = text
+        .bytes()
+        .all(|it| it.is_ascii_uppercase() || it.is_ascii_digit())
+        && (matches!(text.len(), 8 | 11) || text.contains(char::is_numeric));
+    !is_code || text.ends_with("BANK")
+}
+
 /// What the text under `key` is, unless it is a name. `parent` is the result for the enclosing key.
 pub(super) fn of(key: &str, parent: Option<TextKind>) -> Option<TextKind> {
     // The stem lacks a final number and a final `s`, even that of `address`.

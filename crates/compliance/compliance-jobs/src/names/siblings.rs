@@ -5,8 +5,8 @@ use super::{Name, OTHER_NAMES, PARTY_KEYS, kinds};
 /// Further endings of the keys that name a party, in the singular.
 #[rustfmt::skip]
 const RELATED_KEYS: &[&str] = &[
-    "bank", "buyer", "director", "institution", "intermediary", "organisation", "organization", "party", "patronym",
-    "patronymic", "remitter", "seller", "signatory", "supplier", "vendor",
+    "bank", "buyer", "correspondent", "director", "institution", "intermediary", "organisation", "organization", "party",
+    "patronym", "patronymic", "remitter", "seller", "signatory", "supplier", "vendor",
 ];
 /// What may follow such a key to name a language or a form. After `name`, any two letters but `id` do.
 #[rustfmt::skip]

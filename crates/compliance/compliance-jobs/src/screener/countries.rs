@@ -1,4 +1,4 @@
-//! Applies the country rules to the texts of a payment.
+//! Applies the country rules to the texts of a payment or an account.
 
 use super::Screener;
 use super::search::Suspect;
@@ -8,6 +8,8 @@ use screening::Places;
 use std::collections::{BTreeMap, BTreeSet};
 
 const PARTIES: [&str; 2] = ["creditor", "debtor"];
+/// Parts of the keys whose country says where a holder comes from, and not where they are.
+const ORIGIN_KEYS: [&str; 5] = ["birth", "citizenship", "issu", "nationality", "origin"];
 
 pub(super) struct CountryRules {
     places: Places,
@@ -29,7 +31,9 @@ impl CountryRules {
 
 impl Screener {
     /// One suspect for each party and place with a rule. A clearance covers that party's account number.
-    pub(super) fn country_suspects(&self, found: &[Name]) -> Vec<Suspect> {
+    ///
+    /// A holder can be cleared under either rule, because an account's metadata cannot change when its holder moves.
+    pub(super) fn country_suspects(&self, found: &[Name], is_holder: bool) -> Vec<Suspect> {
         let (rules, mut suspects, mut seen) = (&self.country_rules, Vec::new(), BTreeSet::new());
         if rules.is_empty() {
             return suspects;
@@ -38,23 +42,25 @@ impl Screener {
             let Some(kind) = text.kind_of_location() else {
                 continue;
             };
-            let party = PARTIES
-                .into_iter()
-                .find(|party| fold(&text.field).starts_with(party));
+            let field = fold(&text.field);
+            if is_holder && ORIGIN_KEYS.iter().any(|key| field.contains(*key)) {
+                continue;
+            }
+            let party = PARTIES.into_iter().find(|party| field.starts_with(*party));
             for place in rules
                 .places
                 .find(kind, &text.text)
                 .into_iter()
                 .filter(|place| seen.insert((party, *place)))
             {
-                let can_be_cleared = rules.actions[place] == CountryAction::Review;
-                let rule = if can_be_cleared { "review" } else { "refuse" };
+                let is_review = rules.actions[place] == CountryAction::Review;
+                let rule = if is_review { "review" } else { "refuse" };
                 suspects.push(Suspect {
                     field: party.unwrap_or(&text.field).to_owned(),
                     text: format!("{} (country rule: {rule} {place})", text.text),
                     hits: Vec::new(),
                     matches: vec![self.hash(["country", rule, place])],
-                    can_be_cleared,
+                    can_be_cleared: is_review || is_holder,
                 });
             }
         }

@@ -102,8 +102,9 @@ fn screen_subject(
         .filter(|_| search.screener.screens_references())
     {
         let text = node.decrypt_text(stored).or(Err(Stop::Undecryptable))?;
-        let json = search.screener.reference_as_json(text.reference.as_deref());
-        search.screen(target, transfer, &json.unwrap_or_default(), budget)?;
+        if let Some(reference) = text.reference.as_deref() {
+            search.screen_reference(target, transfer, reference, budget)?;
+        }
     }
     Ok(has_name)
 }

@@ -123,11 +123,7 @@ impl Screener {
                 CACHE_BYTES.min(budget::cache_bytes(35)),
             ),
             tables,
-            extra_fields: settings
-                .fields
-                .iter()
-                .flat_map(|field| [field, field.trim_start_matches("metadata.")].map(names::fold))
-                .collect(),
+            text_fields: names::TextFields::new(settings),
             salt: screening.salt.clone(),
             country_rules: countries::CountryRules::new(&settings.countries),
             dismisses_by_birth_date: settings.dismisses_by_birth_date,

@@ -88,7 +88,7 @@ impl Screener {
     }
 
     pub(crate) fn has_name(&self, json: &[u8]) -> bool {
-        names::find(json, &self.extra_fields).is_some_and(|found| found.iter().any(|it| it.is_name()))
+        names::find(json, &self.text_fields).is_some_and(|found| found.iter().any(|it| it.is_name()))
     }
 
     fn hash_of_set(&self, hashes: &[String]) -> String {

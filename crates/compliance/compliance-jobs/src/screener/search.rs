@@ -117,7 +117,7 @@ impl Search {
         json: &[u8],
         budget: &Budget<'_>,
     ) -> Result<bool, Stop> {
-        let found = names::find(json, &self.screener.extra_fields);
+        let found = names::find(json, &self.screener.text_fields);
         self.screen_names(target, transfer, json, found, budget)
     }
 
@@ -141,7 +141,7 @@ impl Search {
         budget: &Budget<'_>,
     ) -> Result<bool, Stop> {
         let json = stated.json().as_bytes();
-        let Some(found) = self.flat_finder.find(stated, &self.screener.extra_fields) else {
+        let Some(found) = self.flat_finder.find(stated, &self.screener.text_fields) else {
             return self.screen(target, transfer, json, budget);
         };
         // Most payments are clean, and need no copy of their texts. Addresses and countries depend on several texts.
@@ -151,9 +151,28 @@ impl Search {
             is_clean = is_clean && self.hits(it.kind, it.text, budget)?.is_empty();
         }
         if is_clean {
-            return Ok(found.iter().any(|it| it.kind == TextKind::Name));
+            return Ok(found
+                .iter()
+                .any(|it| it.kind == TextKind::Name && !it.is_free_text));
         }
         self.screen_names(target, transfer, json, Some(names::to_names(&found)), budget)
+    }
+
+    /// Like [`Self::screen`], for a transfer's own reference.
+    pub(super) fn screen_reference(
+        &mut self,
+        target: Target,
+        transfer: Option<&Transfer>,
+        reference: &str,
+        budget: &Budget<'_>,
+    ) -> Result<(), Stop> {
+        let is_clean = self.screener.country_rules.is_empty()
+            && !reference.contains(char::REPLACEMENT_CHARACTER)
+            && self.hits(TextKind::Name, reference, budget)?.is_empty();
+        if !is_clean && let Some(json) = self.screener.reference_as_json(Some(reference)) {
+            self.screen(target, transfer, &json, budget)?;
+        }
+        Ok(())
     }
 
     fn hits(&mut self, kind: TextKind, text: &str, budget: &Budget<'_>) -> Result<Hits, Stop> {
@@ -189,9 +208,7 @@ impl Search {
             suspects.push(screener.unscreened("", UNREADABLE_TEXT, &sha256));
         }
         let mut found = found.unwrap_or_default();
-        if transfer.is_some() {
-            suspects.extend(screener.country_suspects(&found));
-        }
+        suspects.extend(screener.country_suspects(&found, transfer.is_none()));
         found.retain(|it| it.kind != TextKind::Place);
         let (first_joined, joined) = (found.len(), names::join_address_lines(&found));
         let mut hit_in_address = BTreeSet::new();
@@ -199,7 +216,7 @@ impl Search {
             has_name |= name.is_name();
             let hits = self.hits(name.kind, &name.text, budget)?;
             let known = hit_in_address.len();
-            if name.kind == TextKind::Address {
+            if name.is_line() {
                 let address = names::address_of(&name.field);
                 hit_in_address.extend(
                     hits.iter()
@@ -223,7 +240,7 @@ impl Search {
                 });
             }
         }
-        if let Some(sha256) = names::omitted_text(json, &screener.extra_fields) {
+        if let Some(sha256) = names::omitted_text(json, &screener.text_fields) {
             suspects.push(screener.unscreened("whole_sha256", OMITTED_TEXT, &sha256));
         }
         if !suspects.is_empty() {

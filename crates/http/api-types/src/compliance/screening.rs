@@ -21,6 +21,12 @@ pub struct ScreeningStatus {
     pub threshold_percent: u32,
     /// The metadata fields that are screened in addition to the built-in ones.
     pub fields: Vec<String>,
+    /// Those of `description`, `reference` and `remittance` that are screened.
+    #[serde(default)]
+    pub default_fields: Vec<String>,
+    /// Those that were removed.
+    #[serde(default)]
+    pub removed_fields: Vec<String>,
     /// The countries, as ISO 3166 codes, and the territories whose payments are refused.
     #[serde(default)]
     pub refused_countries: Vec<String>,
@@ -94,9 +100,12 @@ pub struct SetScreening {
     /// The lowest score of a hit, from 60 to 100.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub threshold_percent: Option<u32>,
-    /// At most 100 further metadata keys or dotted paths. All text under them is screened. `reference` also covers a transfer's own.
+    /// At most 100 further metadata keys or dotted paths. All text under them is screened, in addition to the default fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fields: Option<List<ShortText, 100>>,
+    /// Those of the default fields `description`, `reference` and `remittance` that are not to be screened.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub removed_fields: Option<List<ShortText, 100>>,
     /// At most 500 countries, by ISO 3166 code or name, or territories. A payment that involves one is refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused_countries: Option<List<ShortText, 500>>,

@@ -15,12 +15,13 @@ use api_types::compliance::screening::{
     SetScreening,
 };
 use api_types::values::{List, ShortText, Uint64};
+use compliance_jobs::default_field_of;
 use controls_state::compliance::{
     ComplianceAction, ComplianceSetting, CountryAction, ListSummary, ScreeningSettings, StoredList,
 };
 use gateway::Permission;
 use screening::{DEFAULT_THRESHOLD, Hit, NAME_BYTES_MAX, Source};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Below this, almost every name would be a hit.
 const THRESHOLD_PERCENT_MIN: u32 = 60;
@@ -125,6 +126,8 @@ fn status(state: &ApiState, call: &Call) -> Result<ScreeningStatus, ApiError> {
             .threshold_percent
             .map_or(default_percent, u32::from),
         fields: screening.settings.fields.iter().cloned().collect(),
+        default_fields: screening.settings.default_fields().map(str::to_owned).collect(),
+        removed_fields: screening.settings.removed_fields.iter().cloned().collect(),
         refused_countries: places(CountryAction::Refuse),
         reviewed_countries: places(CountryAction::Review),
         dismiss_by_birth_date: screening.settings.dismisses_by_birth_date,
@@ -182,7 +185,6 @@ async fn reserve_index(state: &ApiState, call: &Call, list: &UploadedList) -> Re
 struct UploadedList {
     summary: ListSummary,
     encoded: Vec<u8>,
-    is_extended: bool,
     /// The most memory that its index takes.
     index_bytes: u64,
     decoded_bytes: u64,
@@ -193,7 +195,6 @@ fn read_upload(
     file: &[u8],
     encoding: Option<text_input::NamedEncoding>,
     name: Option<&str>,
-    keeps_details: bool,
 ) -> Result<UploadedList, ApiError> {
     // The command line reads large and multi-file lists itself, and sends their compact encoding.
     if file.starts_with(b"SQSL") {
@@ -205,14 +206,10 @@ fn read_upload(
         detail: error.to_string(),
         line: None,
     };
-    let (mut list, mut warnings) = read.map_err(invalid)?;
+    let (mut list, warnings) = read.map_err(invalid)?;
     if let Some(name) = name {
         let renamed = name.parse::<Source>().and_then(|name| list.rename(name));
         renamed.map_err(|error| ApiError::invalid_parameter("name", error.to_string()))?;
-    }
-    if !keeps_details && list.is_extended() {
-        list.drop_details();
-        warnings.push(screening::DETAILS_DROPPED.to_owned());
     }
     let index_bytes = list.index_bytes_max().map_err(invalid)?;
     budget::reserve(index_bytes as usize / 2)?;
@@ -222,7 +219,6 @@ fn read_upload(
         decoded_bytes: list.decoded_bytes_max(),
         summary: compliance_jobs::summarize_list(&list, &encoded),
         encoded,
-        is_extended: list.is_extended(),
         warnings,
     })
 }
@@ -235,22 +231,14 @@ async fn import(state: ApiState, call: Call, mut input: Input<FileBody>) -> Rest
     let is_dry_run = params::flag("dry_run", dry_run.as_deref())?;
     let encoding = crate::encoding::parse(encoding.as_deref())?;
     let file = input.read_file(&state, &call).await?;
-    let can_extend = state.gateway.controls.can_store_extended_lists();
     // The worker is kept while the index is built, or further lists would take the memory that this one needs.
     let worker = state.list_workers.acquire(call.deadline).await?;
-    let read = node::run_job(move || Ok((read_upload(&file, encoding, name.as_deref(), can_extend), worker)));
+    let read = node::run_job(move || Ok((read_upload(&file, encoding, name.as_deref()), worker)));
     let (list, worker) = read.await.map_err(|_| ApiError::ResponseLost)?;
     let mut list = list?;
     reserve_index(&state, &call, &list).await?;
     if !is_dry_run {
         budget::begin_changes()?;
-    }
-    // A dry run gets the same refusal, but activates no rules.
-    if list.is_extended && !(is_dry_run && can_extend) {
-        state
-            .gateway
-            .controls
-            .require_extended_lists(call.auth_request())?;
     }
     let controls = state.gateway.controls.controls(call.auth_request())?;
     let in_force = controls
@@ -377,6 +365,47 @@ fn can_be_screened(field: &str) -> bool {
         && field.split('.').all(|key| key.contains(char::is_alphabetic))
 }
 
+/// A set that is given replaces the earlier one. No field ends up both added and removed.
+fn change_fields(
+    settings: &mut ScreeningSettings,
+    added: Option<BTreeSet<String>>,
+    removed: Option<BTreeSet<String>>,
+) -> Result<(), ApiError> {
+    let restored: BTreeSet<&'static str> = added
+        .iter()
+        .flatten()
+        .filter_map(|it| default_field_of(it))
+        .collect();
+    if let Some(added) = added {
+        if let Some(field) = added.iter().find(|it| !can_be_screened(it)) {
+            let remedy = "give a metadata key, or a dotted path without indexes or wildcards";
+            return Err(invalid_field(
+                "fields",
+                format!("{field:?} would screen nothing; {remedy}"),
+            ));
+        }
+        settings.fields = added;
+        settings
+            .removed_fields
+            .retain(|it| !restored.contains(it.as_str()));
+    }
+    let Some(removed) = removed else {
+        return Ok(());
+    };
+    settings.removed_fields.clear();
+    for given in removed {
+        let invalid = |problem: &str| invalid_field("removed_fields", format!("{given:?} {problem}"));
+        let field = default_field_of(&given)
+            .ok_or_else(|| invalid("is not one of description, reference and remittance"))?;
+        if restored.contains(field) {
+            return Err(invalid("is also among the further fields; give it only once"));
+        }
+        settings.fields.retain(|it| default_field_of(it) != Some(field));
+        settings.removed_fields.insert(field.to_owned());
+    }
+    Ok(())
+}
+
 type PlaceList = Option<List<ShortText, 500>>;
 
 /// A list that is given replaces the places of its action. A place in both lists is refused.
@@ -411,25 +440,13 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetScreening>) -> Res
     let SetScreening {
         threshold_percent,
         fields,
+        removed_fields,
         refused_countries,
         reviewed_countries,
         dismiss_by_birth_date,
     } = input.read(&state, &call).await?.parse()?;
     if threshold_percent.is_some_and(|percent| !(THRESHOLD_PERCENT_MIN..=100).contains(&percent)) {
         return Err(invalid_field("threshold_percent", "must be from 60 to 100"));
-    }
-    if let Some(field) = fields
-        .iter()
-        .flat_map(|it| &it.0)
-        .find(|it| !can_be_screened(&it.0))
-    {
-        return Err(invalid_field(
-            "fields",
-            format!(
-                "{:?} would screen nothing; give `reference`, a metadata key, or a dotted path without indexes or wildcards",
-                field.0
-            ),
-        ));
     }
     let current = state
         .gateway
@@ -439,14 +456,19 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetScreening>) -> Res
         .screening()
         .settings
         .clone();
-    let settings = ScreeningSettings {
+    let mut settings = ScreeningSettings {
         threshold_percent: threshold_percent
             .map(|percent| percent as u8)
             .or(current.threshold_percent),
-        fields: fields.map_or(current.fields, List::collect),
         countries: country_rules(&current.countries, refused_countries, reviewed_countries)?,
         dismisses_by_birth_date: dismiss_by_birth_date.unwrap_or(current.dismisses_by_birth_date),
+        ..current
     };
+    change_fields(
+        &mut settings,
+        fields.map(List::collect),
+        removed_fields.map(List::collect),
+    )?;
     state
         .gateway
         .controls

@@ -117,6 +117,7 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
                 let body = SetScreening {
                     threshold_percent: Some(percent),
                     fields: Some(List(lines("fields"))),
+                    removed_fields: Some(List(lines("unscreened"))),
                     refused_countries: Some(List(lines("refused"))),
                     reviewed_countries: Some(List(lines("reviewed"))),
                     dismiss_by_birth_date: Some(form.get("births") == "on"),
@@ -133,10 +134,11 @@ pub(super) async fn change(v: Visitor, form: Params) -> PageResult {
 }
 
 /// The name and value of each field of the settings form.
-fn stored_settings(status: &ScreeningStatus) -> [(&'static str, String); 5] {
+fn stored_settings(status: &ScreeningStatus) -> [(&'static str, String); 6] {
     [
         ("threshold", status.threshold_percent.to_string()),
         ("fields", status.fields.join("\n")),
+        ("unscreened", status.removed_fields.join("\n")),
         ("refused", status.refused_countries.join("\n")),
         ("reviewed", status.reviewed_countries.join("\n")),
         (
@@ -203,6 +205,9 @@ async fn page(v: &Visitor, form: &Params, notice: Html, check_result: Html) -> P
         @for (count, key) in [(&status.payments, "screening-unnamed-payments"), (&status.accounts, "screening-unnamed-accounts")] {
             @if let Some(it) = count { p { (t!(v, key)) " " strong { (v.count(it.unnamed)) " / " (v.count(it.total)) } " (" (v.time(it.since)) ")" } }
         }
+        @for (fields, key) in [(&status.default_fields, "screening-default-fields"), (&status.fields, "screening-fields"), (&status.removed_fields, "screening-unscreened")] {
+            @if is_on && !fields.is_empty() { p { (t!(v, key)) ": " strong { bdi { (fields.join(", ")) } } } }
+        }
         @if status.dismissed_hits > 0 { p { (t!(v, "screening-dismissed")) " " strong { (v.count(status.dismissed_hits)) } } }
         @if is_on && v.can("screenName") { (ui::card(&t!(v, "screening-check"), html! { (ui::form(v, PATH, check)) (check_result) })) }
         div.columns {
@@ -239,7 +244,7 @@ fn lists(v: &Visitor, status: &ScreeningStatus) -> Html {
 }
 
 fn settings(v: &Visitor, status: &ScreeningStatus, form: &Params) -> Html {
-    let [threshold, fields, refused, reviewed, births] =
+    let [threshold, fields, unscreened, refused, reviewed, births] =
         stored_settings(status).map(|(name, stored)| match form.get("action") {
             "set" => form.get(name).to_owned(),
             _ => stored,
@@ -248,6 +253,7 @@ fn settings(v: &Visitor, status: &ScreeningStatus, form: &Params) -> Html {
     let content = html! {
         (Field::new("threshold", t!(v, "screening-threshold"), &threshold).amount().hint(t!(v, "screening-threshold-hint")).required())
         (Field::new("fields", t!(v, "screening-fields"), &fields).lines(2).hint(t!(v, "screening-fields-hint")))
+        (Field::new("unscreened", t!(v, "screening-unscreened"), &unscreened).lines(2).hint(t!(v, "screening-unscreened-hint")))
         (Field::new("refused", t!(v, "screening-refused"), &refused).lines(2).hint(t!(v, "screening-countries-hint")))
         (Field::new("reviewed", t!(v, "screening-reviewed"), &reviewed).lines(2).hint(t!(v, "screening-countries-hint")))
         (Field::new("births", t!(v, "screening-births"), &births).options(switch).hint(t!(v, "screening-births-hint")))

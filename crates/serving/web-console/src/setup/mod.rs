@@ -28,8 +28,6 @@ use serde_json::{Value, json};
 
 pub(crate) const PATH: &str = "/console/setup";
 const AUDIT: &str = "/console/setup/audit";
-/// The metadata keys of remittance text.
-const REMITTANCE_FIELDS: [&str; 2] = ["remittance", "description"];
 const SANCTIONS: &str = "/console/setup/sanctions";
 const DRILL: &str = "/console/setup/drill";
 
@@ -222,17 +220,9 @@ async fn enable_audit(v: Visitor, form: Params) -> PageResult {
 async fn import_list(v: Visitor, request: Request) -> PageResult {
     require_permission(&v)?;
     let upload = Upload::read(request).await?;
-    let result = async {
-        let encoding = upload.fields.get("encoding");
-        let target = crate::params::url("/v1/screening/lists", &[("encoding", encoding)]);
-        let imported = upload.send(&v, &target).await?;
-        let mut fields = v.get_as::<ScreeningStatus>("/v1/screening").await?.fields;
-        fields.extend(REMITTANCE_FIELDS.map(str::to_owned));
-        let changed = v.put("/v1/screening", &json!({ "fields": fields })).await;
-        // The import's warnings show the names as the encoding has spelled them.
-        changed.map(|changed| if encoding.is_empty() { changed } else { imported })
-    }
-    .await;
+    let encoding = upload.fields.get("encoding");
+    let target = crate::params::url("/v1/screening/lists", &[("encoding", encoding)]);
+    let result = upload.send(&v, &target).await;
     finish(&v, "sanctions", &upload.fields, result).await
 }
 

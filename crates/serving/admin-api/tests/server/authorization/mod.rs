@@ -21,6 +21,7 @@ mod providers;
 mod reading;
 mod reconciliation;
 mod sanctions_lists;
+mod screened_fields;
 mod statements;
 mod streams;
 mod suspensions;

@@ -199,9 +199,18 @@ impl Command {
         match &self.action {
             Action::Compliance(
                 ComplianceAction::Freeze { is_added: true, .. }
-                | ComplianceAction::FreezeCustomer { is_added: true, .. },
+                | ComplianceAction::FreezeCustomer { is_added: true, .. }
+                | ComplianceAction::UpdateCase {
+                    observation_count: Some(_),
+                    ..
+                },
             )
             | Action::AdoptDefaults { .. } => crate::FAIL_CLOSED_SINCE,
+            Action::Compliance(ComplianceAction::Record(findings))
+                if findings.iter().any(|it| it.observation.rule.is_some()) =>
+            {
+                crate::FAIL_CLOSED_SINCE
+            }
             Action::Compliance(ComplianceAction::FreezeCustomer { .. }) => ledger::PARTIES_SINCE,
             Action::Compliance(ComplianceAction::LowerOverdraft { .. }) => ledger::OVERDRAFTS_SINCE,
             Action::Compliance(ComplianceAction::ConfirmHit { customers, .. }) if !customers.is_empty() => {

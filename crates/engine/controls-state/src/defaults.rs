@@ -18,6 +18,9 @@ impl Controls {
             self.revision += 1;
         }
         self.has_safe_defaults = rules_version >= FAIL_CLOSED_SINCE;
+        if self.has_safe_defaults {
+            self.compliance.lift_case_caps();
+        }
     }
 
     /// Whether a ledger without an approval rule needs approval, and authentication starts the audit trail.
@@ -34,6 +37,7 @@ impl Controls {
 
     pub(crate) fn adopt_defaults(&mut self, access: &Access, now: TimestampNs, in_use: &BTreeSet<u32>) {
         self.has_safe_defaults = true;
+        self.compliance.lift_case_caps();
         self.compliance.treat_owners_as_customers();
         if let Some(rules) = self.approval.clone() {
             let lacks_rule = |it: &u32| *it != PROBE_LEDGER.0 && !rules.amounts.contains_key(it);

@@ -13,7 +13,7 @@
 //! - What needs approval: `protection.rs`. Who may approve, and caps: `refusal.rs`.
 //! - Proposals and their lifetime: `proposals.rs`. Their contents: `content.rs`.
 //! - Payments in review: `reviews.rs`. Cases of exceptions and intrusions: `cases.rs`.
-//! - Sanctions and AML cases: `compliance/cases.rs`. Clearances: `compliance/decisions.rs`.
+//! - Sanctions and AML cases: `compliance/cases.rs`, `compliance/case_alerts.rs`. Clearances: `compliance/decisions.rs`.
 //! - Validation of compliance commands: `compliance/refusal.rs`.
 //! - Enforcement on each transfer: `compliance/guard.rs`.
 //! - Limits: `compliance/limits.rs`. Overdraft limits: `compliance/overdrafts.rs`.

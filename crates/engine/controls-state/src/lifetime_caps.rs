@@ -62,6 +62,7 @@ mod tests {
                 detail: String::new(),
                 accounts: vec![1],
                 transfers: Vec::new(),
+                rule: None,
             },
         };
         apply(
@@ -74,6 +75,7 @@ mod tests {
                 case,
                 step: CaseStep::Clear,
                 note: None,
+                observation_count: None,
             }),
         );
     }

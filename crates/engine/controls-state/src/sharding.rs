@@ -65,7 +65,9 @@ impl Controls {
     #[must_use]
     pub fn conflict_with_shards(&self) -> Option<NotWithShards> {
         let mut subjects = self.compliance.limits().map(|((_, subject), _)| *subject);
-        let is_unbounded = self.privacy.is_uncapped() || self.compliance.overdrafts().len() > 0;
+        let is_unbounded = self.privacy.is_uncapped()
+            || self.compliance.has_unbounded_cases()
+            || self.compliance.overdrafts().len() > 0;
         let is_too_large = || is_unbounded && self.encode().len() > INITIAL_BYTES_MAX;
         daily_total(self.approval())
             .or_else(|| subjects.find_map(user_limit))

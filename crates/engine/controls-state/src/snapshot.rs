@@ -13,6 +13,7 @@ use ledger::TransferId;
 use rpds::RedBlackTreeMapSync as Map;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::sync::Arc;
 
 /// The bytes are not valid output of [`Controls::encode`].
@@ -70,6 +71,17 @@ impl Controls {
     /// Never: every field can be serialized to JSON.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.encode_to(&mut bytes)
+            .expect("strings and numbers always serialize to JSON");
+        bytes
+    }
+
+    /// Like [`Self::encode`], without holding the cases that are on disk in memory.
+    ///
+    /// # Errors
+    /// Those of the writer.
+    pub fn encode_to(&self, out: &mut dyn Write) -> io::Result<()> {
         let snapshot = Snapshot {
             revision: self.revision,
             approval: self.approval().cloned(),
@@ -100,15 +112,28 @@ impl Controls {
             has_safe_defaults: self.has_safe_defaults,
             unconfirmed_ledgers: self.unconfirmed_ledgers().clone(),
         };
-        serde_json::to_vec(&snapshot).expect("strings and numbers always serialize to JSON")
+        let mut out = BufWriter::new(out);
+        serde_json::to_writer(&mut out, &snapshot)?;
+        out.into_inner().map(drop).map_err(io::IntoInnerError::into_error)
     }
 
     /// Parses the output of [`Controls::encode`].
     ///
     /// # Errors
     /// [`RestoreError`] if the bytes cannot be parsed.
-    pub fn decode(bytes: &[u8]) -> Result<Self, RestoreError> {
-        let it: Snapshot = serde_json::from_slice(bytes).map_err(|_| RestoreError)?;
+    pub fn decode(mut bytes: &[u8]) -> Result<Self, RestoreError> {
+        Self::decode_from(&mut bytes)
+    }
+
+    /// Like [`Self::decode`], without holding the whole input in memory. It reads to the end.
+    ///
+    /// # Errors
+    /// [`RestoreError`] if the input cannot be read or parsed.
+    pub fn decode_from(input: &mut dyn Read) -> Result<Self, RestoreError> {
+        let mut it: Snapshot = serde_json::from_reader(BufReader::new(input)).map_err(|_| RestoreError)?;
+        if it.has_safe_defaults {
+            it.compliance.lift_case_caps();
+        }
         let approved_payments = it.approved_payments.into_iter();
         Ok(Self {
             revision: it.revision,

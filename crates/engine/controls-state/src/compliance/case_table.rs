@@ -1,6 +1,7 @@
-//! The stored cases, by number. Closed cases are kept outside memory, with indexes that spare most readers their bodies.
+//! The stored cases, by number. Closed cases, and the open ones that do not fit into memory, are kept on disk, with indexes
+//! that spare most readers their bodies.
 //!
-//! A snapshot lists all cases in one sequence, and the indexes are derived from it.
+//! Where a case is kept affects no result. A snapshot lists all cases in one sequence, and the indexes are derived from it.
 
 use super::decisions::Confirmation;
 use super::{CaseStatus, ComplianceCase, Map};
@@ -9,6 +10,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use spill::SpillMap;
 use std::borrow::Cow;
 use std::fmt;
+
+/// Further open cases are kept on disk.
+const RESIDENT_CASES_MAX: usize = if cfg!(test) { 8 } else { 100_000 };
+const RESIDENT_EVIDENCE_BYTES_MAX: usize = 4 << 20;
 
 /// What retention and erasure need to know about every case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,17 +56,25 @@ impl CaseOutline {
     }
 }
 
+/// What stays in memory of an open case that is on disk.
+#[derive(Clone, Copy, Debug)]
+struct OpenOnDisk {
+    opened_at: u64,
+    is_hit: bool,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct CaseTable {
-    /// A change of a case's status must go through [`Self::insert`].
-    pub(super) open: Map<u64, ComplianceCase>,
+    /// The open cases that are in memory.
+    resident: Map<u64, ComplianceCase>,
+    /// The size of their evidence.
+    pub(super) resident_evidence_bytes: usize,
+    /// All other cases, as JSON.
+    on_disk: SpillMap<8>,
+    outlines_on_disk: SpillMap<8>,
+    open_on_disk: Map<u64, OpenOnDisk>,
     /// How many of the open cases are sanctions hits.
     pub(super) open_hits: usize,
-    /// The size of their evidence.
-    pub(super) open_evidence_bytes: usize,
-    /// As JSON.
-    closed: SpillMap<8>,
-    closed_outlines: SpillMap<8>,
     confirmations: Map<u64, Confirmation>,
 }
 
@@ -84,71 +97,127 @@ pub(crate) fn merge<T>(
 
 impl CaseTable {
     pub(super) fn size(&self) -> usize {
-        self.open.size() + self.closed.size()
+        self.resident.size() + self.on_disk.size()
+    }
+
+    pub(super) fn open_on_disk_count(&self) -> usize {
+        self.open_on_disk.size()
+    }
+
+    pub(super) fn is_open(&self, id: u64) -> bool {
+        self.resident.contains_key(&id) || self.open_on_disk.contains_key(&id)
     }
 
     pub(super) fn get(&self, id: u64) -> Option<Cow<'_, ComplianceCase>> {
-        match self.open.get(&id) {
+        match self.resident.get(&id) {
             Some(case) => Some(Cow::Borrowed(case)),
-            None => Some(Cow::Owned(parse(&self.closed.get(id.to_be_bytes())?))),
+            None => Some(Cow::Owned(parse(&self.on_disk.get(id.to_be_bytes())?))),
         }
     }
 
-    /// Adds or replaces a case.
+    /// Adds or replaces a case. An open one goes into memory if there is room.
     pub(super) fn insert(&mut self, case: ComplianceCase) {
         self.remove(case.id);
         if !case.status.is_closed() {
-            self.open_hits += usize::from(case.evidence.is_some());
-            self.open_evidence_bytes += case.evidence.as_ref().map_or(0, String::len);
-            self.open.insert_mut(case.id, case);
-            return;
+            let (opened_at, is_hit) = (case.opened_at, case.evidence.is_some());
+            self.open_hits += usize::from(is_hit);
+            let evidence_bytes = self.resident_evidence_bytes + case.evidence.as_ref().map_or(0, String::len);
+            if self.resident.size() < RESIDENT_CASES_MAX && evidence_bytes <= RESIDENT_EVIDENCE_BYTES_MAX {
+                self.resident_evidence_bytes = evidence_bytes;
+                self.resident.insert_mut(case.id, case);
+                return;
+            }
+            self.open_on_disk
+                .insert_mut(case.id, OpenOnDisk { opened_at, is_hit });
         }
         let json = serde_json::to_vec(&case).expect("a case serializes to JSON");
-        self.closed.insert(case.id.to_be_bytes(), &json);
-        self.closed_outlines
+        self.on_disk.insert(case.id.to_be_bytes(), &json);
+        self.outlines_on_disk
             .insert(case.id.to_be_bytes(), &CaseOutline::of(&case).pack());
         if let Some(confirmation) = case.confirmation() {
             self.confirmations.insert_mut(case.id, confirmation);
         }
     }
 
-    pub(super) fn remove(&mut self, id: u64) {
-        if let Some(evidence) = self.open.get(&id).and_then(|it| it.evidence.as_ref()) {
-            self.open_hits -= 1;
-            self.open_evidence_bytes -= evidence.len();
+    /// Changes a stored case. A change of its status or its evidence must go through [`Self::insert`].
+    pub(super) fn edit(&mut self, id: u64, edit: impl FnOnce(&mut ComplianceCase)) {
+        if let Some(case) = self.resident.get_mut(&id) {
+            edit(case);
+            return;
         }
-        self.open.remove_mut(&id);
-        self.closed.remove(id.to_be_bytes());
-        self.closed_outlines.remove(id.to_be_bytes());
+        let mut case = self.get(id).expect("the caller found the case").into_owned();
+        edit(&mut case);
+        self.insert(case);
+    }
+
+    pub(super) fn remove(&mut self, id: u64) {
+        if let Some(evidence) = self.resident.get(&id).and_then(|it| it.evidence.as_ref()) {
+            self.open_hits -= 1;
+            self.resident_evidence_bytes -= evidence.len();
+        }
+        self.open_hits -= usize::from(self.open_on_disk.get(&id).is_some_and(|it| it.is_hit));
+        self.resident.remove_mut(&id);
+        self.open_on_disk.remove_mut(&id);
+        self.on_disk.remove(id.to_be_bytes());
+        self.outlines_on_disk.remove(id.to_be_bytes());
         self.confirmations.remove_mut(&id);
+    }
+
+    /// The open cases with a lower number, newest first.
+    pub(super) fn open_before(&self, id: u64) -> impl Iterator<Item = Cow<'_, ComplianceCase>> {
+        let resident = self
+            .resident
+            .range(..id)
+            .rev()
+            .map(|(_, case)| Cow::Borrowed(case));
+        let on_disk = self.open_on_disk.range(..id).rev();
+        merge(resident, on_disk.filter_map(|(id, _)| self.get(*id)), |a, b| {
+            a.id > b.id
+        })
+    }
+
+    /// When each open case was opened, in no particular order.
+    pub(super) fn opening_times(&self) -> impl Iterator<Item = u64> {
+        let resident = self.resident.values().map(|it| it.opened_at);
+        resident.chain(self.open_on_disk.values().map(|it| it.opened_at))
     }
 
     /// Oldest first.
     pub(super) fn iter(&self) -> impl Iterator<Item = Cow<'_, ComplianceCase>> {
-        let closed = self.closed.iter().map(|(_, json)| Cow::Owned(parse(&json)));
-        merge(self.open.values().map(Cow::Borrowed), closed, |a, b| a.id < b.id)
+        let on_disk = self.on_disk.iter().map(|(_, json)| Cow::Owned(parse(&json)));
+        merge(self.resident.values().map(Cow::Borrowed), on_disk, |a, b| {
+            a.id < b.id
+        })
     }
 
     /// The cases with a lower number, newest first.
     pub(super) fn before(&self, id: u64) -> impl Iterator<Item = Cow<'_, ComplianceCase>> {
-        let open = self.open.range(..id).rev().map(|(_, case)| Cow::Borrowed(case));
+        let resident = self
+            .resident
+            .range(..id)
+            .rev()
+            .map(|(_, case)| Cow::Borrowed(case));
         // Numbers start at 1.
-        let closed = self
-            .closed
+        let on_disk = self
+            .on_disk
             .range([0; 8], id.saturating_sub(1).to_be_bytes())
             .rev();
-        merge(open, closed.map(|(_, json)| Cow::Owned(parse(&json))), |a, b| {
-            a.id > b.id
-        })
+        merge(
+            resident,
+            on_disk.map(|(_, json)| Cow::Owned(parse(&json))),
+            |a, b| a.id > b.id,
+        )
     }
 
     /// Newest first.
     pub(super) fn outlines(&self) -> impl Iterator<Item = CaseOutline> {
-        let closed = self.closed_outlines.iter().rev();
-        let closed = closed.map(|(id, bytes)| CaseOutline::unpack(u64::from_be_bytes(id), &bytes));
-        merge(self.open.values().rev().map(CaseOutline::of), closed, |a, b| {
-            a.id > b.id
-        })
+        let on_disk = self.outlines_on_disk.iter().rev();
+        let on_disk = on_disk.map(|(id, bytes)| CaseOutline::unpack(u64::from_be_bytes(id), &bytes));
+        merge(
+            self.resident.values().rev().map(CaseOutline::of),
+            on_disk,
+            |a, b| a.id > b.id,
+        )
     }
 
     /// Those of the confirmed sanctions cases, newest first.
@@ -202,6 +271,7 @@ mod tests {
                 detail: String::new(),
                 accounts: vec![u128::MAX, 7],
                 transfers: Vec::new(),
+                rule: None,
             },
         };
         let mut case = ComplianceCase::new(id, 1, &finding);
@@ -234,7 +304,16 @@ mod tests {
                 table.open_hits,
                 newest().filter(|it| !it.status.is_closed()).count()
             );
-            assert_eq!(table.open_evidence_bytes, 3 * table.open_hits);
+            let open = || newest().filter(|it| !it.status.is_closed());
+            assert!(table.open_on_disk_count() > 0 && table.resident.size() <= RESIDENT_CASES_MAX);
+            assert_eq!(table.resident_evidence_bytes, 3 * table.resident.size());
+            assert_eq!(table.opening_times().count(), open().count());
+            assert!(
+                table
+                    .open_before(u64::MAX)
+                    .map(Cow::into_owned)
+                    .eq(open().cloned())
+            );
             assert!(
                 table
                     .before(50)

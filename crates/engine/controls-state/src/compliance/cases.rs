@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Further observations of a case are counted, and remain only in the journal.
+/// Further observations of one kind in a case are counted, and remain only in the journal.
 const OBSERVATIONS_MAX: usize = 100;
 
 /// The kind of a finding whose case is cleared as it opens.
@@ -46,6 +46,7 @@ impl Finding {
                 detail: String::new(),
                 accounts: Vec::new(),
                 transfers: vec![transfer],
+                rule: None,
             },
         }
     }
@@ -89,6 +90,9 @@ pub struct Observation {
     pub accounts: Vec<u128>,
     /// The ids of the transfers involved.
     pub transfers: Vec<u128>,
+    /// The monitoring rule that matched, if the case collects the alerts of all rules. Otherwise the case's kind applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<String>,
 }
 
 /// A case.
@@ -108,11 +112,14 @@ pub struct ComplianceCase {
     pub status: CaseStatus,
     /// The actor number of the person who works on it.
     pub assignee: Option<u64>,
-    /// The first observations, oldest first. Never empty.
+    /// The first observations of each kind, oldest first. Never empty.
     pub observations: Vec<Observation>,
     /// The number of all observations.
     pub observation_count: u64,
-    last_observed_at: u64,
+    /// What [`Self::observation_count`] was at the last step, if an alert has joined the case since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count_at_last_step: Option<u64>,
+    pub(super) last_observed_at: u64,
     /// What people did, oldest first.
     pub events: Vec<CaseEvent>,
     frozen_accounts: BTreeSet<u128>,
@@ -187,6 +194,9 @@ pub(super) struct Cases {
     closed: Map<u64, u64>,
     /// The case that cleared each match. It is kept until it is revoked.
     pub(super) cleared: ClearanceTable,
+    /// Follows from [`crate::Controls::has_safe_defaults`].
+    #[serde(skip)]
+    pub(super) is_unbounded: bool,
 }
 
 impl CaseStatus {
@@ -226,17 +236,32 @@ impl ComplianceCase {
         on_holders.flat_map(|it| it.accounts.iter().copied())
     }
 
-    /// The time of the latest observation, in nanoseconds since the epoch.
-    #[must_use]
-    pub fn observed_until(&self) -> u64 {
-        self.last_observed_at
-    }
-
     /// When the case was closed, in nanoseconds since the epoch.
     #[must_use]
     pub fn closed_at(&self) -> Option<u64> {
         let last = self.events.last().filter(|_| self.status.is_closed());
         last.map(|event| event.stamp.at)
+    }
+
+    fn observe(&mut self, finding: &Finding) {
+        let observation = &finding.observation;
+        if observation.rule.is_some() && !self.events.is_empty() {
+            self.count_at_last_step.get_or_insert(self.observation_count);
+        }
+        self.observation_count += 1;
+        self.last_observed_at = self.last_observed_at.max(observation.at);
+        let stored = match &observation.rule {
+            Some(rule) => self.observations_of(rule).count(),
+            None => self.observations.len(),
+        };
+        if stored < OBSERVATIONS_MAX {
+            self.observations.push(observation.clone());
+        }
+        match finding.target {
+            Target::Payment(_) | Target::Pattern => {}
+            Target::WaitingPayment(payment) => self.blocked_payments.extend([payment]),
+            Target::Holder(account) => self.frozen_accounts.extend([account]),
+        }
     }
 
     pub(super) fn new(id: u64, now: u64, finding: &Finding) -> Self {
@@ -251,6 +276,7 @@ impl ComplianceCase {
             assignee: None,
             observations: Vec::new(),
             observation_count: 0,
+            count_at_last_step: None,
             last_observed_at: 0,
             events: Vec::new(),
             frozen_accounts: BTreeSet::new(),
@@ -272,8 +298,19 @@ impl Compliance {
     }
 
     /// Like [`Self::cases_before`], but only the cases that are open or escalated.
-    pub fn open_cases_before(&self, before: u64) -> impl Iterator<Item = &ComplianceCase> {
-        self.cases.by_id.open.range(..before).rev().map(|(_, case)| case)
+    pub fn open_cases_before(&self, before: u64) -> impl Iterator<Item = Cow<'_, ComplianceCase>> {
+        self.cases.by_id.open_before(before)
+    }
+
+    /// When each open case was opened, in no particular order. It reads nothing from disk.
+    pub fn case_opening_times(&self) -> impl Iterator<Item = u64> {
+        self.cases.by_id.opening_times()
+    }
+
+    /// How many of the open cases this node keeps on disk, because they do not fit into memory.
+    #[must_use]
+    pub fn open_cases_on_disk(&self) -> usize {
+        self.cases.by_id.open_on_disk_count()
     }
 
     /// The outlines of all stored cases, newest first. They are much cheaper to read than closed cases.
@@ -287,10 +324,13 @@ impl Compliance {
         closed.filter_map(|(_, id)| self.case(*id))
     }
 
-    /// Whether no later case has the same [`Finding::key`].
+    /// Whether a finding with this [`Finding::key`] would join a case.
     #[must_use]
-    pub fn is_latest_of_its_key(&self, case: &ComplianceCase) -> bool {
-        self.cases.by_key.get(&case.key) == Some(&case.id)
+    pub fn has_open_case(&self, key: &str) -> bool {
+        self.cases
+            .by_key
+            .get(key)
+            .is_some_and(|id| self.cases.by_id.is_open(*id))
     }
 
     /// The number of cases that are open or escalated.
@@ -302,12 +342,14 @@ impl Compliance {
     /// For each account that an open case involves, the number of such a case.
     #[must_use]
     pub fn open_cases_by_account(&self) -> BTreeMap<u128, u64> {
-        let open = self.cases.by_id.open.values();
-        open.flat_map(|case| {
+        let mut cases = BTreeMap::new();
+        for case in self.open_cases_before(u64::MAX) {
             let accounts = case.observations.iter().flat_map(|it| &it.accounts);
-            accounts.chain(&case.frozen_accounts).map(|id| (*id, case.id))
-        })
-        .collect()
+            for account in accounts.chain(&case.frozen_accounts) {
+                cases.entry(*account).or_insert(case.id);
+            }
+        }
+        cases
     }
 
     /// Removes cases from the state. They remain in the journal.
@@ -339,7 +381,10 @@ impl Compliance {
         match finding.target {
             Target::Payment(_) => true,
             Target::WaitingPayment(_) | Target::Holder(_) => !self.is_stopped_by(&case, finding.target),
-            Target::Pattern => finding.observation.at > case.last_observed_at,
+            Target::Pattern => match &finding.observation.rule {
+                Some(rule) => finding.observation.at > case.observed_until(rule),
+                None => finding.observation.at > case.last_observed_at,
+            },
         }
     }
 
@@ -365,7 +410,7 @@ impl Compliance {
                 continue;
             }
             let latest = self.cases.by_key.get(&finding.key).copied();
-            let id = match latest.filter(|id| self.cases.by_id.open.contains_key(id)) {
+            let id = match latest.filter(|id| self.cases.by_id.is_open(*id)) {
                 Some(id) => id,
                 None => {
                     last_case_id += 1;
@@ -483,27 +528,11 @@ impl Compliance {
     }
 
     fn add_to_case(&mut self, now: u64, id: u64, finding: &Finding) {
-        let case = self
-            .cases
-            .by_id
-            .open
-            .get_mut(&id)
-            .expect("the caller found or opened the case");
-        case.observation_count += 1;
-        case.last_observed_at = case.last_observed_at.max(finding.observation.at);
-        if case.observations.len() < OBSERVATIONS_MAX {
-            case.observations.push(finding.observation.clone());
-        }
+        self.cases.by_id.edit(id, |case| case.observe(finding));
         match finding.target {
             Target::Payment(_) | Target::Pattern => {}
-            Target::WaitingPayment(payment) => {
-                case.blocked_payments.insert(payment);
-                self.edit_block(payment, |cases| cases.insert(id));
-            }
-            Target::Holder(account) => {
-                case.frozen_accounts.insert(account);
-                self.edit_freeze(now, account, |freeze| freeze.cases.extend([id]));
-            }
+            Target::WaitingPayment(payment) => self.edit_block(payment, |cases| cases.insert(id)),
+            Target::Holder(account) => self.edit_freeze(now, account, |freeze| freeze.cases.extend([id])),
         }
     }
 
@@ -553,6 +582,7 @@ impl Compliance {
         let (now, step) = (event.stamp.at, event.step);
         let mut case = self.copy_of_case(id);
         case.events.push(event);
+        case.count_at_last_step = None;
         match step {
             CaseStep::Assign(user) => case.assignee = Some(user),
             CaseStep::Comment => {}

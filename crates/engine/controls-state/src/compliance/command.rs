@@ -34,6 +34,9 @@ pub enum ComplianceAction {
         step: CaseStep,
         /// The encrypted comment or reason, in Base64.
         note: Option<String>,
+        /// The number of observations on which the step rests. It is refused if the case has another number.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        observation_count: Option<u64>,
     },
     /// Closes an escalated sanctions case as a true hit, which then outranks every clearance of its party.
     ConfirmHit {

@@ -210,11 +210,14 @@ impl Compliance {
     /// Clears or confirms a sanctions case.
     pub(super) fn decide(&mut self, id: u64, event: CaseEvent) {
         // Lost history is applied unchecked, and may lack the case.
-        let Some(case) = self.cases.by_id.open.get(&id) else {
+        let Some(case) = self.case(id).filter(|it| !it.status.is_closed()) else {
             return;
         };
         // Clearing ends all of a case's freezes and blocks, so those of a confirmed party must be found again.
-        if event.step == CaseStep::Clear && self.confirming_cases(case).iter().any(Option::is_some) {
+        let needs_rescreen =
+            event.step == CaseStep::Clear && self.confirming_cases(&case).iter().any(Option::is_some);
+        drop(case);
+        if needs_rescreen {
             self.request_rescreen();
         }
         self.close_hit(id, event);
@@ -290,6 +293,7 @@ mod tests {
                 detail: String::new(),
                 accounts: accounts.to_vec(),
                 transfers: vec![1],
+                rule: None,
             },
         };
         state.record(1, state.last_case_id(), &[finding]);
@@ -341,6 +345,7 @@ mod tests {
                 case,
                 step: CaseStep::Confirm,
                 note: None,
+                observation_count: None,
             },
         );
         assert_eq!(state.confirmations().len(), 1);
@@ -356,6 +361,7 @@ mod tests {
             case,
             step: CaseStep::Clear,
             note: None,
+            observation_count: None,
         };
         assert!(!state.is_retired(DECISIONS_SINCE - 1, &clear) && state.is_retired(DECISIONS_SINCE, &clear));
         state.apply(2, 0, case, &clear);

@@ -8,6 +8,7 @@
 mod accounting;
 mod bank_accounts;
 mod calendar;
+mod case_alerts;
 mod case_table;
 mod cases;
 mod charges;
@@ -322,7 +323,7 @@ impl Compliance {
             }
             ComplianceAction::MappingTimeZone(name) => self.zone.mapping_zone.clone_from(name),
             ComplianceAction::Record(findings) => self.record(now, last_case_id, findings),
-            ComplianceAction::UpdateCase { case, step, note } => {
+            ComplianceAction::UpdateCase { case, step, note, .. } => {
                 let (step, note) = (*step, note.clone());
                 self.update_case(*case, CaseEvent { stamp, step, note });
             }

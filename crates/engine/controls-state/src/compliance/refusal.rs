@@ -4,9 +4,10 @@ use super::{
     CaseStatus, CaseStep, Compliance, ComplianceAction, ComplianceCase, ComplianceSetting, Finding, Freeze,
     ListSummary, Target,
 };
+use std::borrow::Cow;
 use std::fmt;
 
-/// Every snapshot holds the open cases. Beyond this many, a payment with a hit is refused without a case.
+/// Until [`Compliance::has_unbounded_cases`], a payment with a hit is refused without a case beyond this many.
 const OPEN_CASES_MAX: usize = 100_000;
 /// Monitoring may open only this many of them, so that its alerts never crowd out sanctions hits.
 const OPEN_CASES_MAX_FOR_MONITORING: usize = 50_000;
@@ -28,6 +29,7 @@ pub enum ComplianceRefusal {
     CaseIsNotEscalated,
     TooManyComments,
     TooManyCases,
+    UnseenObservations,
     FrozenByCase(u64),
     ConfirmedByCase(u64),
     NoClearance,
@@ -69,8 +71,17 @@ impl Compliance {
                 self.has_room_for(findings) || findings.iter().all(stops_something_stored),
                 Refusal::TooManyCases,
             ),
-            ComplianceAction::UpdateCase { case, step, .. } => {
+            ComplianceAction::UpdateCase {
+                case,
+                step,
+                observation_count,
+                ..
+            } => {
                 let case = self.require_open(*case)?;
+                require(
+                    observation_count.is_none_or(|it| it == case.observation_count),
+                    Refusal::UnseenObservations,
+                )?;
                 match step {
                     CaseStep::Confirm => {
                         require(case.status == CaseStatus::Escalated, Refusal::CaseIsNotEscalated)
@@ -122,12 +133,21 @@ impl Compliance {
         rules_version >= super::DECISIONS_SINCE && self.case(*case).is_some_and(|it| it.hit_key().is_some())
     }
 
-    fn require_open(&self, id: u64) -> Result<&ComplianceCase, Refusal> {
-        match self.cases.by_id.open.get(&id) {
-            Some(case) => Ok(case),
-            None if self.case(id).is_some() => Err(Refusal::CaseIsClosed),
-            None => Err(Refusal::NoSuchCase),
-        }
+    fn require_open(&self, id: u64) -> Result<Cow<'_, ComplianceCase>, Refusal> {
+        let case = self.case(id).ok_or(Refusal::NoSuchCase)?;
+        require(!case.status.is_closed(), Refusal::CaseIsClosed)?;
+        Ok(case)
+    }
+
+    /// Whether any number of cases can be open, and one case can collect the alerts of all rules. It begins with the
+    /// [safe defaults](crate::Controls::has_safe_defaults), which reach all shards at the same place in their commands.
+    #[must_use]
+    pub fn has_unbounded_cases(&self) -> bool {
+        self.cases.is_unbounded
+    }
+
+    pub(crate) fn lift_case_caps(&mut self) {
+        self.cases.is_unbounded = true;
     }
 
     /// Whether each of the findings could open a case.
@@ -141,18 +161,21 @@ impl Compliance {
             true => self.room_for_patterns(rules_version),
             false => OPEN_CASES_MAX.saturating_sub(self.open_case_count()),
         };
-        findings.iter().filter(|it| it.opens_case()).count() <= room
+        self.has_unbounded_cases() || findings.iter().filter(|it| it.opens_case()).count() <= room
     }
 
     /// The size of the evidence that the open cases keep in memory.
     #[must_use]
     pub fn open_evidence_bytes(&self) -> usize {
-        self.cases.by_id.open_evidence_bytes
+        self.cases.by_id.resident_evidence_bytes
     }
 
     /// How many more cases monitoring may open. Earlier rules count sanctions hits against its share.
     #[must_use]
     pub fn room_for_patterns(&self, rules_version: u32) -> usize {
+        if self.has_unbounded_cases() {
+            return usize::MAX;
+        }
         let hits = if rules_version >= crate::REVIEWS_SINCE {
             self.cases.by_id.open_hits
         } else {
@@ -225,7 +248,7 @@ impl Compliance {
             ComplianceSetting::ClearHit { case, status, .. } => {
                 let case = self.require_open(*case)?;
                 require(status.is_none_or(|it| it == case.status), Refusal::Outdated)?;
-                let confirming = self.confirming_cases(case);
+                let confirming = self.confirming_cases(&case);
                 match confirming.first() {
                     Some(Some(id)) if !confirming.contains(&None) => Err(Refusal::ConfirmedByCase(*id)),
                     _ => Ok(()),
@@ -289,6 +312,9 @@ impl fmt::Display for ComplianceRefusal {
             Self::CaseIsNotEscalated => "only an escalated case can be confirmed; escalate or clear it",
             Self::TooManyComments => "a case holds at most 1,000 comments and assignments",
             Self::TooManyCases => "too many cases are open",
+            Self::UnseenObservations => {
+                "observation_count: the case has new alerts or hits; read it again, and state its current number of observations"
+            }
             Self::FrozenByCase(id) => {
                 return write!(formatter, "the account is frozen by case {id}, which is open; clear that case instead");
             }

@@ -115,6 +115,9 @@ impl Restriction {
             Self::Period(_) => crate::compliance::ACCOUNTING_SINCE,
             Self::Overdraft { .. } => ledger::OVERDRAFTS_SINCE,
             Self::CustomerFreeze { .. } => ledger::PARTIES_SINCE,
+            Self::ComplianceCase(it) if it.case.observations.iter().any(|it| it.rule.is_some()) => {
+                crate::FAIL_CLOSED_SINCE
+            }
             Self::ComplianceCase(case) if !case.frozen_customers.is_empty() => ledger::PARTIES_SINCE,
             Self::Setting(setting) => setting.first_rules_version().max(ledger::RECOVERY_SINCE),
             _ => ledger::RECOVERY_SINCE,

@@ -29,6 +29,7 @@ async fn open_and_clear(node: &Node, cases: &[u64]) {
             detail: String::new(),
             accounts: vec![1],
             transfers: Vec::new(),
+            rule: None,
         },
     };
     let record = ComplianceAction::Record(cases.iter().map(finding).collect());
@@ -39,6 +40,7 @@ async fn open_and_clear(node: &Node, cases: &[u64]) {
             case,
             step: CaseStep::Clear,
             note: None,
+            observation_count: None,
         };
         replies.push(node.submit(request(clear)).unwrap());
     }

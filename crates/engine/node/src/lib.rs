@@ -104,7 +104,6 @@ pub use shadow_balances::ShadowBalances;
 pub use shards::{Placement, ShardId};
 pub use shares::Share;
 pub use staged_checkpoint::{CheckpointSource, StagedCheckpoint, StagedSnapshot};
-pub use state_size::has_room_for_cases;
 pub use threads::LostTermCallback;
 pub use trial_balance::BalanceCheck;
 pub use verify::{IncrementalVerification, VerifyReport, VerifyStage, verify, verify_with_storage};

@@ -5,11 +5,10 @@
 
 use crate::RequestBody;
 use budget::{Budget, Fullness};
-use controls_state::compliance::{Compliance, Finding};
 use ledger::{Archive, ArchiveFault, Transfer, TransferFlags};
 use records::Collection;
 use state::State;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 
 /// These include the indexes, and the copy that is made of a record that changes while a snapshot is written.
 const ACCOUNT_BYTES: usize = 352;
@@ -21,14 +20,10 @@ const TEXT_COPIES: usize = 2;
 /// A problem is reported from this percentage on.
 pub(crate) const WARNING_PERCENT: u64 = 80;
 
-/// The part of the state of all shards of this process that is the evidence of open cases.
-static EVIDENCE_BYTES: AtomicU64 = AtomicU64::new(0);
-
 /// What one shard's state adds to the budget of its process.
 #[derive(Default)]
 pub(crate) struct StateSize {
     bytes: u64,
-    evidence_bytes: u64,
 }
 
 impl StateSize {
@@ -39,40 +34,23 @@ impl StateSize {
             + records.document_count() * DOCUMENT_BYTES;
         let evidence_bytes = state.controls().compliance().open_evidence_bytes();
         let text_bytes = ledger.scheduled_metadata_bytes() + records.document_bytes() + evidence_bytes;
-        self.set(
-            fixed_bytes + TEXT_COPIES * text_bytes,
-            TEXT_COPIES * evidence_bytes,
-        );
+        self.set((fixed_bytes + TEXT_COPIES * text_bytes) as u64);
     }
 
-    fn set(&mut self, bytes: usize, evidence_bytes: usize) {
-        replace_part(&Budget::of_process().state_bytes, &mut self.bytes, bytes as u64);
-        replace_part(&EVIDENCE_BYTES, &mut self.evidence_bytes, evidence_bytes as u64);
+    fn set(&mut self, bytes: u64) {
+        if bytes != self.bytes {
+            Budget::of_process()
+                .state_bytes
+                .fetch_add(bytes.wrapping_sub(self.bytes), Relaxed);
+            self.bytes = bytes;
+        }
     }
 }
 
 impl Drop for StateSize {
     fn drop(&mut self) {
-        self.set(0, 0);
+        self.set(0);
     }
-}
-
-fn replace_part(total: &AtomicU64, part: &mut u64, bytes: u64) {
-    if bytes != *part {
-        total.fetch_add(bytes.wrapping_sub(*part), Relaxed);
-        *part = bytes;
-    }
-}
-
-/// Whether each of the findings can open a case: below the cap of cases, and while their evidence fits into memory.
-#[must_use]
-pub fn has_room_for_cases(compliance: &Compliance, findings: &[Finding]) -> bool {
-    let new = findings.iter().filter(|it| it.opens_case());
-    let new_bytes: usize = new.filter_map(|it| it.evidence.as_ref()).map(String::len).sum();
-    compliance.has_room_for(findings)
-        && (new_bytes == 0
-            || EVIDENCE_BYTES.load(Relaxed) + (TEXT_COPIES * new_bytes) as u64
-                <= Budget::of_process().shares.state)
 }
 
 /// The transfers of all chains except those that a full state must still book: a chain that resolves as many holds as it places,

@@ -53,7 +53,7 @@ async fn a_freeze_outdates_a_request_that_relies_on_its_absence() {
 }
 
 #[tokio::test]
-async fn at_the_cap_of_cases_only_the_payment_with_the_hit_is_refused_and_a_rescreen_still_freezes() {
+async fn beyond_the_memory_for_cases_a_hit_still_gets_a_case_and_a_rescreen_still_freezes() {
     let hit = |id: u128| Finding {
         key: id.to_string(),
         ..Finding::refusal(id)
@@ -99,16 +99,13 @@ async fn at_the_cap_of_cases_only_the_payment_with_the_hit_is_refused_and_a_resc
             CreateTransferResult::Created
         ]
     );
-    assert_eq!(node.controls().compliance().open_case_count(), 100_000);
+    assert_eq!(node.controls().compliance().open_case_count(), 100_001);
+    assert_eq!(node.controls().compliance().open_cases_on_disk(), 1);
 
-    // More findings than the cap itself.
-    let holder = ComplianceAction::Record(vec![
-        Finding {
-            target: Target::Holder(2),
-            ..hit(2)
-        };
-        100_001
-    ]);
+    let holder = ComplianceAction::Record(vec![Finding {
+        target: Target::Holder(2),
+        ..hit(2)
+    }]);
     let command = controls_state::Command::new(0, controls_state::Action::Compliance(holder));
     submit(&node, RequestBody::Controls(command.into()), None)
         .await

@@ -108,8 +108,7 @@ impl State {
             false => Records::default(),
         };
         let controls = match rules_version >= CONTROLS_SINCE {
-            true => Controls::decode(&input.section(CONTROLS_SECTION)?)
-                .map_err(|_| RestoreError::Contradiction("the controls section is invalid"))?,
+            true => input.controls()?,
             false => Controls::default(),
         };
         let counters = match rules_version >= COMPLIANCE_SINCE {
@@ -191,7 +190,11 @@ impl Snapshot {
             self.records.encode_to(out)?;
         }
         if rules_version >= CONTROLS_SINCE {
-            write_section(out, CONTROLS_SECTION, &self.controls.encode())?;
+            let mut controls_bytes = ByteCounter(0);
+            self.controls.encode_to(&mut controls_bytes)?;
+            out.write_all(&CONTROLS_SECTION.to_le_bytes())?;
+            out.write_all(&controls_bytes.0.to_le_bytes())?;
+            self.controls.encode_to(out)?;
         }
         if rules_version >= COMPLIANCE_SINCE {
             write_section(out, COUNTERS_SECTION, &self.counters.encode())?;
@@ -251,12 +254,31 @@ impl SnapshotReader<'_> {
     }
 
     fn records(&mut self) -> Result<Records, RestoreError> {
-        let length = self.section_length(RECORDS_SECTION)?;
-        let mut section = Read::take(&mut *self.0, length);
-        match Records::decode_from(&mut section) {
-            Ok(records) if section.limit() == 0 => Ok(records),
+        self.stream(RECORDS_SECTION, "the records section is invalid", |section| {
+            Records::decode_from(section).ok()
+        })
+    }
+
+    fn controls(&mut self) -> Result<Controls, RestoreError> {
+        self.stream(CONTROLS_SECTION, "the controls section is invalid", |section| {
+            Controls::decode_from(section).ok()
+        })
+    }
+
+    /// Decodes a section without holding its bytes in memory.
+    fn stream<T>(
+        &mut self,
+        section_id: u32,
+        contradiction: &'static str,
+        decode: impl FnOnce(&mut io::Take<&mut dyn Read>) -> Option<T>,
+    ) -> Result<T, RestoreError> {
+        let length = self.section_length(section_id)?;
+        let input: &mut dyn Read = &mut *self.0;
+        let mut section = Read::take(input, length);
+        match decode(&mut section) {
+            Some(decoded) if section.limit() == 0 => Ok(decoded),
             _ if section.limit() > 0 && section.read_exact(&mut [0]).is_err() => Err(RestoreError::Length),
-            _ => Err(RestoreError::Contradiction("the records section is invalid")),
+            _ => Err(RestoreError::Contradiction(contradiction)),
         }
     }
 

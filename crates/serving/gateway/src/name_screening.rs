@@ -267,7 +267,7 @@ impl Enforcer {
                 }
             }
             // Without room, the hits have no case until the approval screens the transfers again.
-            if !findings.is_empty() && node::has_room_for_cases(controls.compliance(), &findings) {
+            if !findings.is_empty() && controls.compliance().has_room_for(&findings) {
                 let action = controls_state::Action::Compliance(ComplianceAction::Record(findings));
                 self.act_as_system(request, action).await?;
             }

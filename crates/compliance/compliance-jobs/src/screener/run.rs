@@ -438,5 +438,6 @@ fn observation(target: Target, transfer: Option<&Transfer>, sender: &str, at: u6
         detail,
         accounts: accounts.into_iter().filter(|id| *id != 0).collect(),
         transfers: transfers.into_iter().filter(|id| *id != 0).collect(),
+        rule: None,
     }
 }

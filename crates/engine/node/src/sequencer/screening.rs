@@ -48,7 +48,7 @@ impl<A: Archive> Sequencer<A> {
             Some(_) => return Ok(Err(SubmitError::PreconditionFailed)),
             None => return Ok(Err(SubmitError::ScreeningUnavailable)),
         };
-        let (mut hits, has_room) = (Hits::default(), crate::has_room_for_cases(compliance, &findings));
+        let (mut hits, has_room) = (Hits::default(), compliance.has_room_for(&findings));
         let creates_accounts = matches!(command.ledger_body(), Some(CommandBody::CreateAccounts(_)));
         for finding in findings.into_iter().filter(|it| compliance.is_new(it)) {
             match finding.target {

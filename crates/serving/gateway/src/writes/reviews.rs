@@ -55,7 +55,7 @@ impl Writes {
         let findings = waiting_findings(&self.node, findings);
         let findings = self.await_read(request.deadline, findings).await?;
         if findings.is_empty()
-            || !node::has_room_for_cases(self.node.controls().compliance(), &findings)
+            || !self.node.controls().compliance().has_room_for(&findings)
             || self.require_rules(REVIEWS_SINCE).is_err()
         {
             return Ok(());

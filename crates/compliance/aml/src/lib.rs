@@ -11,12 +11,14 @@
 //! - The kinds of rule: `alert.rs`. Their parameters: `rules.rs`. Their defaults: `settings.rs`.
 //! - The checks: `monitor.rs`, `monitor/cycle.rs`, `monitor/pass_through.rs`.
 //! - When a match opens a case: `monitor/cases.rs`. Backtests: `backtest.rs`, `csv_file.rs`.
+//! - The decision about structuring that each ledger needs: `decisions.rs`.
 
 #![deny(missing_docs)]
 
 mod alert;
 mod backtest;
 mod csv_file;
+mod decisions;
 mod error;
 mod monitor;
 mod rules;
@@ -25,6 +27,7 @@ mod settings;
 pub use alert::{Alert, Customers, OutsideParties, Payment, Rule};
 pub use backtest::{Backtest, Report, ReportedAlert, RuleReport};
 pub use csv_file::{CsvOptions, backtest_csv};
+pub use decisions::StructuringDecision;
 pub use error::AmlError;
 pub use monitor::{CaseState, Cases, Counters, Monitor};
 pub use rules::{CycleRule, Decimal, FanRule, PassThroughRule, Rules, StructuringRule, SumRule, Threshold};

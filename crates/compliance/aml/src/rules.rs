@@ -110,6 +110,9 @@ pub struct StructuringRule {
     /// The reporting threshold of each ledger. The rule ignores other ledgers. The default is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub thresholds: Option<Vec<Threshold>>,
+    /// The ledgers in which the rule is off on purpose. A node needs each of its ledgers here or in `thresholds`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub off_ledgers: Option<Vec<u32>>,
     /// How far under the threshold a payment may be and still count. The default is 10.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub margin_percent: Option<u32>,

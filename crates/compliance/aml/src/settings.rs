@@ -45,6 +45,7 @@ pub(crate) struct Sum {
 pub(crate) struct Structuring {
     pub enabled: bool,
     pub thresholds: BTreeMap<u32, u128>,
+    pub off_ledgers: BTreeSet<u32>,
     pub margin_percent: u32,
     pub min_payments: u32,
     pub window_s: u32,
@@ -150,6 +151,8 @@ impl Settings {
             structuring: Some(StructuringRule {
                 enabled: Some(self.structuring.enabled),
                 thresholds: Some(self.structuring.thresholds.iter().map(threshold).collect()),
+                off_ledgers: Some(Vec::from_iter(self.structuring.off_ledgers.clone()))
+                    .filter(|it| !it.is_empty()),
                 margin_percent: Some(self.structuring.margin_percent),
                 min_payments: Some(self.structuring.min_payments),
                 window_s: Some(self.structuring.window_s),
@@ -251,7 +254,12 @@ impl Resolver {
         if rule.enabled == Some(true) && thresholds.is_empty() {
             self.reject("thresholds", "must not be empty while the rule is enabled");
         }
+        let off_ledgers: BTreeSet<u32> = rule.off_ledgers.iter().flatten().copied().collect();
+        if rule.enabled != Some(false) && thresholds.keys().any(|it| off_ledgers.contains(it)) {
+            self.reject("off_ledgers", "must not name a ledger that has a threshold");
+        }
         Structuring {
+            off_ledgers,
             enabled: rule.enabled != Some(false) && !thresholds.is_empty(),
             thresholds,
             margin_percent: self.number("margin_percent", rule.margin_percent, 10, 1..=99),

@@ -16,7 +16,8 @@ struct Bank {
 impl Bank {
     fn new(settings: &str) -> Self {
         let mut monitor = Monitor::new(&rules(&format!(r#"{{"exempt_accounts":["9"],{settings}}}"#)));
-        monitor.cases().vacancies = 5_100;
+        // This makes the monitor live.
+        monitor.cases();
         Self { monitor, now_s: 0 }
     }
 
@@ -157,6 +158,19 @@ fn a_replay_repeats_nothing_and_a_closed_case_rearms_the_rule() {
             .map(|it| it.transfers);
         assert_eq!(added.chain(opened).collect::<Vec<_>>(), [[31, 32, 33]]);
     }
+}
+
+#[test]
+fn a_payment_that_waits_while_its_case_is_closed_is_still_reported() {
+    let mut bank = Bank::new(STRUCTURING);
+    assert_eq!(bank.deposit(4, 9_500), [[1, 2, 3]]);
+    let closed = CaseState {
+        cited_until_ns: 3 * SECOND_NS,
+        closed_at_ns: Some(5 * SECOND_NS),
+        ..CaseState::default()
+    };
+    bank.monitor.cases().set(Rule::Structuring, 1, closed);
+    assert_eq!(bank.monitor.cases().take_additions(9)[0].transfers, [4]);
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn fields_of(view: &AccountView) -> serde_json::Value {
 
 /// Whether the account states a `customer_id`, or a payment file opened it under a customer's number. A name or a
 /// number in the directory proves nothing, because a clearing account that was opened by hand may have both.
-fn has_customer(view: &AccountView) -> bool {
+pub(crate) fn has_customer(view: &AccountView) -> bool {
     let customer = &fields_of(view)["customer_id"];
     customer.as_u64().is_some_and(|id| id != 0)
         || customer.as_str().is_some_and(|id| !id.trim().is_empty())

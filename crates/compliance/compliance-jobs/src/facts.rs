@@ -2,6 +2,7 @@
 
 use crate::Service;
 use crate::books::BreaksVersion;
+use aml::Rule;
 use controls_report::Failure;
 use controls_report::facts::{
     Facts, Integrity, Monitoring, Period, Reconciliation, SanctionsList, Screening,
@@ -23,13 +24,20 @@ impl Service {
             cannot_load: metrics.cannot_screen.load(Relaxed),
             is_rescreen_due: screening.is_rescreen_due(),
         });
-        facts.monitoring = compliance.monitoring().map(|_| Monitoring {
-            monitored_until_ns: time(&metrics.monitored_until_ns),
-            dropped_alerts: metrics.dropped_alerts.load(Relaxed),
-            forgotten_payments: metrics.forgotten_by_live_monitor.load(Relaxed),
+        facts.monitoring = compliance.monitoring().map(|_| {
+            let rules = self.monitoring_rules().ok().flatten().unwrap_or_default();
+            let is_part_of_control = |rule: &Rule| *rule != Rule::Sum || rules.sum.is_some();
+            let rules_off = rules.rules_off().into_iter().filter(is_part_of_control);
+            Monitoring {
+                monitored_until_ns: time(&metrics.monitored_until_ns),
+                forgotten_payments: metrics.forgotten_by_live_monitor.load(Relaxed),
+                undecided_ledgers: self.undecided_ledgers(&rules).len(),
+                rules_off: rules_off.map(Rule::name).collect(),
+                lacks_sum_rule: rules.sum.is_none(),
+            }
         });
-        let open_cases = compliance.open_cases_before(u64::MAX);
-        facts.compliance_cases = open_cases.map(|case| case.opened_at).collect();
+        facts.compliance_cases = compliance.case_opening_times().collect();
+        facts.compliance_cases.on_disk = compliance.open_cases_on_disk();
         facts.reconciliation = self.reconciliation_facts(compliance, facts.now_ns);
         let seals = self.seal_status();
         facts.last_period = compliance.periods().next_back().map(|(cutoff, period)| Period {
@@ -45,12 +53,11 @@ impl Service {
 
     /// How often this process has seen each failure.
     #[must_use]
-    pub fn failure_counts(&self) -> [(Failure, u64); 3] {
+    pub fn failure_counts(&self) -> [(Failure, u64); 2] {
         let metrics = &self.metrics;
         let violations = metrics.violations.iter().filter(|it| it.load(Relaxed)).count();
         [
             (Failure::BOOKS_INCONSISTENT, violations as u64),
-            (Failure::ALERTS_DROPPED, metrics.dropped_alerts.load(Relaxed)),
             (
                 Failure::PAYMENTS_FORGOTTEN,
                 metrics.forgotten_payments.load(Relaxed),

@@ -9,6 +9,7 @@
 //! - Screening: `screener.rs`. Which fields hold names: `names.rs`. Cleared hits: `screener/run.rs`.
 //! - Country rules: `screener/countries.rs`. List updates: `screener/updates.rs`, `rescreen.rs`.
 //! - Feeding transaction monitoring: `monitoring.rs`. Its backpressure: `monitoring/backpressure.rs`.
+//! - The case that an alert joins: `monitoring/findings.rs`. Undecided ledgers and own accounts: `monitoring/setup.rs`.
 //! - Reconciliation books: `books.rs`. Totals by accounting date: `dated_books.rs`.
 //! - Seals of closed periods: `periods.rs`, `seal_checks.rs`. Integrity checks: `integrity.rs`.
 
@@ -89,6 +90,8 @@ pub struct Service {
     prepared_tables: Arc<Mutex<Option<Arc<screener::Tables>>>>,
     lanes: screener::Lanes,
     is_monitor_live: AtomicBool,
+    /// The ledgers that this process has seen in use. Each needs a decision about structuring.
+    known_ledgers: std::sync::Mutex<std::collections::BTreeSet<u32>>,
     books: Mutex<books::Books>,
     seal_results: seal_checks::Results,
     booked_texts: monitoring::BookedTexts,
@@ -107,6 +110,7 @@ impl Service {
             prepared_tables: Arc::default(),
             lanes: screener::Lanes::default(),
             is_monitor_live: AtomicBool::new(false),
+            known_ledgers: std::sync::Mutex::default(),
             books: Mutex::default(),
             seal_results: seal_checks::Results::default(),
             booked_texts: monitoring::BookedTexts::default(),

@@ -5,7 +5,9 @@
 
 mod backpressure;
 mod booked_texts;
+mod findings;
 mod parties;
+mod setup;
 
 pub use booked_texts::BookedText;
 pub(crate) use booked_texts::BookedTexts;
@@ -13,11 +15,10 @@ pub(crate) use booked_texts::BookedTexts;
 use crate::{ComplianceError, Service, compute, oldest_first, posts_money};
 use aml::{Alert, Backtest, CaseState, Monitor, Report, Rule, Rules};
 use boxed_async::boxed;
-use controls_state::compliance::{
-    Compliance, ComplianceAction, ComplianceCase, Finding, Observation, Target,
-};
+use controls_state::compliance::{Compliance, ComplianceAction, ComplianceCase};
+use findings::{CUSTOMER_KEY_SUFFIX, finding, is_cited_for_account, subject_of};
 use history::{Filter, Order};
-use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferId};
+use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, LedgerId, TimestampNs, Transfer, TransferId};
 use node::{AccountEntryFilter, ShardId, SystemClock};
 use parties::{CustomerMask, Observed, PartyReader};
 use std::collections::HashSet;
@@ -27,8 +28,6 @@ use std::time::{Duration, Instant};
 /// Later payments are journaled for at most this many cases in each interval.
 const ADDITIONS_PER_INTERVAL: usize = 32;
 const ADDITION_INTERVAL: Duration = Duration::from_secs(1);
-/// Ends the key of a case whose subject is a customer.
-const CUSTOMER_KEY_SUFFIX: &str = " customer";
 const PREFETCHED_PAYMENTS: usize = 32;
 const ALERTS_PER_COMMAND: usize = 256;
 /// A new monitor starts this much earlier than its rules need, because the previous writer's may have lagged.
@@ -43,28 +42,34 @@ pub(crate) struct LiveMonitor {
     /// The monitor knows of every case that was closed up to this time.
     closed_until_ns: u64,
     next_additions_at: Instant,
+    /// The alerts for which earlier rules have no room. The monitor reads no further payments until it has recorded them.
+    unrecorded: Vec<Alert>,
 }
 
 impl LiveMonitor {
-    fn learn_case(&mut self, compliance: &Compliance, case: &ComplianceCase) {
+    fn learn_case(&mut self, case: &ComplianceCase) {
         self.closed_until_ns = self.closed_until_ns.max(case.closed_at().unwrap_or(0));
-        if let Some((rule, subject)) = pattern_of(case)
-            && compliance.is_latest_of_its_key(case)
-        {
+        let Some(subject) = subject_of(case) else { return };
+        for rule in Rule::ALL {
             let state = CaseState {
-                cited_until_ns: case.observed_until(),
+                cited_until_ns: case.observed_until(rule.name()),
                 closed_at_ns: case.closed_at(),
-                observations: case.observations.len(),
-                transfers: case.observations.iter().map(|it| it.transfers.len()).sum(),
+                observations: case.observations_of(rule.name()).count(),
+                transfers: case
+                    .observations_of(rule.name())
+                    .map(|it| it.transfers.len())
+                    .sum(),
             };
-            self.monitor.cases().set(rule, subject, state);
+            if state.observations > 0 {
+                self.monitor.cases().set(rule, subject, state);
+            }
         }
     }
 
-    /// Returns the alerts that open a case, and then those that add to one.
+    /// Returns the new alerts, and then those that continue one.
     fn observe(&mut self, node: &node::Node, compliance: &Compliance, page: Vec<Observed>) -> Vec<Alert> {
         for case in compliance.cases_closed_after(self.closed_until_ns) {
-            self.learn_case(compliance, &case);
+            self.learn_case(&case);
         }
         let mut alerts = Vec::new();
         for group in page.chunks(PREFETCHED_PAYMENTS) {
@@ -81,28 +86,11 @@ impl LiveMonitor {
         }
         if Instant::now() >= self.next_additions_at {
             self.next_additions_at = Instant::now() + ADDITION_INTERVAL;
-            let cases = self.monitor.cases();
-            let limit = ADDITIONS_PER_INTERVAL.min(cases.vacancies);
-            alerts.extend(cases.take_additions(limit));
+            alerts.extend(self.monitor.cases().take_additions(ADDITIONS_PER_INTERVAL));
         }
         alerts.retain(|it| !is_cited_for_account(compliance, it));
         alerts
     }
-}
-
-/// Whether an alert about a customer only repeats a case from before owners were customers.
-fn is_cited_for_account(compliance: &Compliance, alert: &Alert) -> bool {
-    let case = alert
-        .customer
-        .and_then(|_| compliance.latest_case(&case_key(alert.rule, alert.account)));
-    case.is_some_and(|case| {
-        let cited: HashSet<&u128> = case.observations.iter().flat_map(|it| &it.transfers).collect();
-        alert.transfers.iter().all(|it| cited.contains(it))
-    })
-}
-
-fn case_key(rule: Rule, subject: u128) -> String {
-    format!("{} {subject}", rule.name())
 }
 
 impl Service {
@@ -197,8 +185,8 @@ impl Service {
 
     /// The accounts of a pattern's subject. An outside party has none.
     async fn accounts_of_pattern(&self, case: &ComplianceCase) -> Result<Vec<AccountId>, ComplianceError> {
-        Ok(match pattern_of(case) {
-            Some((_, subject)) if case.finding_key().ends_with(CUSTOMER_KEY_SUFFIX) => {
+        Ok(match subject_of(case) {
+            Some(subject) if case.finding_key().ends_with(CUSTOMER_KEY_SUFFIX) => {
                 let owner = CustomerMask::of(&self.node).apply(subject);
                 self.accounts_of_customer(owner)
                     .await?
@@ -206,7 +194,7 @@ impl Service {
                     .map(|it| it.id)
                     .collect()
             }
-            Some((_, subject)) if subject == case.subject_accounts()[0] => vec![AccountId(subject)],
+            Some(subject) if subject == case.subject_accounts()[0] => vec![AccountId(subject)],
             _ => Vec::new(),
         })
     }
@@ -259,12 +247,16 @@ impl Service {
     ) -> Result<(), ComplianceError> {
         let started_at = self.node.ledger_time();
         let result = self.catch_up(slot).await;
-        let is_live = result.is_ok() && slot.is_some();
+        let is_live = result.is_ok() && slot.as_ref().is_some_and(|it| it.unrecorded.is_empty());
         self.is_monitor_live.store(is_live, Relaxed);
         match is_live {
             // These arrived after the monitor had read their transfers.
             true => drop(self.booked_texts.take_until(started_at)),
             false => self.booked_texts.clear(),
+        }
+        if is_live {
+            let described = self.node.ledger_descriptions().await?;
+            self.note_ledgers(described.iter().map(|it| it.ledger));
         }
         result
     }
@@ -288,6 +280,11 @@ impl Service {
                 Some(live) => live,
                 None => self.start_monitor(rules_json).await?,
             };
+            self.record_alerts(&mut live).await?;
+            if !live.unrecorded.is_empty() {
+                *slot = Some(live);
+                return Ok(());
+            }
             let started_at = SystemClock::wall_clock_now().0;
             let page = match self
                 .next_payments(&mut live.filter, &mut live.parties, Some(&self.booked_texts))
@@ -302,24 +299,17 @@ impl Service {
             let is_caught_up = page.is_none();
             let page = page.unwrap_or_default();
             let last_time = page.last().map_or(0, |it| it.payment.timestamp_ns);
+            self.note_ledgers(page.iter().map(|it| LedgerId(it.payment.ledger)));
             let before = live.monitor.counters();
             // This state is newer than the page, so it has every closing that preceded one of its payments.
             let (node, current) = (self.node.clone(), self.node.controls());
-            live.monitor.cases().vacancies =
-                current.compliance().room_for_patterns(self.node.rules_version());
-            let (mut live, alerts) = compute(move || {
-                let alerts = live.observe(&node, current.compliance(), page);
-                (live, alerts)
+            let mut live = compute(move || {
+                live.unrecorded = live.observe(&node, current.compliance(), page);
+                live
             })
             .await?;
-            for alerts in alerts.chunks(ALERTS_PER_COMMAND) {
-                let findings: Vec<Finding> = alerts.iter().map(|it| finding(it, live.parties.mask)).collect();
-                self.submit(ComplianceAction::Record(findings), Vec::new())
-                    .await?;
-            }
+            self.record_alerts(&mut live).await?;
             let (metrics, after) = (&self.metrics, live.monitor.counters());
-            let dropped_alerts = std::mem::take(&mut live.monitor.cases().dropped_alerts);
-            metrics.dropped_alerts.fetch_add(dropped_alerts, Relaxed);
             metrics
                 .forgotten_by_live_monitor
                 .store(after.dropped_payments, Relaxed);
@@ -335,6 +325,26 @@ impl Service {
                 return Ok(());
             }
             metrics.monitored_until_ns.fetch_max(last_time, Relaxed);
+        }
+    }
+
+    /// Journals as many of the monitor's alerts as the rules in force have room for.
+    async fn record_alerts(&self, live: &mut LiveMonitor) -> Result<(), ComplianceError> {
+        loop {
+            let controls = self.node.controls();
+            let room = controls.compliance().room_for_patterns(self.node.rules_version());
+            let count = live.unrecorded.len().min(room).min(ALERTS_PER_COMMAND);
+            if count == 0 {
+                return Ok(());
+            }
+            let mask = live.parties.mask;
+            let findings = Vec::from_iter(
+                live.unrecorded
+                    .drain(..count)
+                    .map(|it| finding(controls.compliance(), &it, mask)),
+            );
+            self.submit(ComplianceAction::Record(findings), Vec::new())
+                .await?;
         }
     }
 
@@ -360,10 +370,13 @@ impl Service {
             parties: PartyReader::new(&self.node, &rules),
             closed_until_ns: 0,
             next_additions_at: Instant::now(),
+            unrecorded: Vec::new(),
         };
+        // This makes the monitor live, even if no case is stored.
+        live.monitor.cases();
         let controls = self.node.controls();
         for case in controls.compliance().cases_before(u64::MAX) {
-            live.learn_case(controls.compliance(), &case);
+            live.learn_case(&case);
         }
         Ok(live)
     }
@@ -371,37 +384,4 @@ impl Service {
 
 fn parse_rules(json: &str) -> Result<Rules, ComplianceError> {
     serde_json::from_str(json).or(Err(ComplianceError::Unreadable("the monitoring rules")))
-}
-
-/// The rule and the subject of a case that [`finding`] opened.
-fn pattern_of(case: &ComplianceCase) -> Option<(Rule, u128)> {
-    let rule = Rule::ALL.into_iter().find(|it| it.name() == case.kind)?;
-    Some((rule, case.finding_key().split(' ').nth(1)?.parse().ok()?))
-}
-
-fn finding(alert: &Alert, mask: CustomerMask) -> Finding {
-    let subject = if alert.is_about_outside_party() {
-        "Outside account"
-    } else {
-        "Account"
-    };
-    let mut key = case_key(alert.rule, alert.customer.unwrap_or(alert.account));
-    let mut detail = format!("{subject} {}: {}", alert.account, alert.summary);
-    if let Some(customer) = alert.customer {
-        key += CUSTOMER_KEY_SUFFIX;
-        detail += &format!(" All accounts of customer {} count as one.", mask.apply(customer));
-    }
-    Finding {
-        kind: alert.rule.name().to_owned(),
-        key,
-        target: Target::Pattern,
-        matches: Vec::new(),
-        evidence: None,
-        observation: Observation {
-            at: alert.timestamp_ns,
-            detail,
-            accounts: alert.accounts.clone(),
-            transfers: alert.transfers.clone(),
-        },
-    }
 }

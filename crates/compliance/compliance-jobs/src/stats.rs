@@ -20,7 +20,6 @@ pub(crate) struct Metrics {
     /// Unlike the total, this starts again when the rules change.
     pub forgotten_by_live_monitor: AtomicU64,
     pub truncated_searches: AtomicU64,
-    pub dropped_alerts: AtomicU64,
     /// The last count of the breaks, and what it covers.
     pub breaks: Mutex<Option<(BreaksVersion, Breaks)>>,
     pub violations: [AtomicBool; CHECKS.len()],
@@ -80,6 +79,11 @@ impl Service {
             "The compliance cases that are open or escalated.",
         )
         .value(compliance.open_case_count());
+        out.gauge(
+            "shanraq_compliance_cases_on_disk",
+            "The open compliance cases that wait on disk, because they do not fit into memory.",
+        )
+        .value(compliance.open_cases_on_disk());
         out.gauge("shanraq_frozen_accounts", "The accounts that are frozen.")
             .value(compliance.freezes().len());
         out.gauge(
@@ -102,11 +106,6 @@ impl Service {
             "Searches for a pattern that reached their work limit.",
         )
         .value(metrics.truncated_searches.load(Relaxed));
-        out.counter(
-            "shanraq_aml_dropped_alerts_total",
-            "Alerts that opened no case because too many are open.",
-        )
-        .value(metrics.dropped_alerts.load(Relaxed));
         let breaks = metrics
             .breaks
             .lock()

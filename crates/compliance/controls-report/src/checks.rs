@@ -64,7 +64,13 @@ impl OpenCases {
         let oldest = self
             .oldest_ns
             .map(|at| format!(" The oldest was opened at {}.", format_time(at)));
-        format!("Open {kind} cases: {}.{}", self.count, oldest.unwrap_or_default())
+        let on_disk = (self.on_disk > 0).then(|| format!(" Waiting on disk: {}.", self.on_disk));
+        format!(
+            "Open {kind} cases: {}.{}{}",
+            self.count,
+            oldest.unwrap_or_default(),
+            on_disk.unwrap_or_default()
+        )
     }
 }
 
@@ -432,16 +438,34 @@ pub(crate) fn transaction_monitoring(facts: &Facts) -> Verdict {
     let Some(monitoring) = &facts.monitoring else {
         return verdict(Off, "Transaction monitoring is off.");
     };
+    if monitoring.undecided_ledgers > 0 {
+        let evidence = format!(
+            "Ledgers without a decision about structuring: {}. See `shanraq compliance aml enable`.",
+            monitoring.undecided_ledgers
+        );
+        return (Fail, evidence);
+    }
     let Some(until) = monitoring.monitored_until_ns else {
         return verdict(Unknown, "The monitor has not started yet.");
     };
-    let (alerts, payments) = (monitoring.dropped_alerts, monitoring.forgotten_payments);
-    let evidence = format!(
-        "Transfers are monitored up to {}. Alerts that opened no case: {alerts}. Payments forgotten early for lack of \
-         memory: {payments}.",
-        format_time(until)
+    let mut evidence = format!(
+        "Transfers are monitored up to {}. Payments forgotten early for lack of memory: {}.",
+        format_time(until),
+        monitoring.forgotten_payments
     );
-    fail_if(facts.age_s(until) > MONITORING_LAG_MAX_S, evidence)
+    if !monitoring.rules_off.is_empty() {
+        evidence += &format!(
+            " Rules that are off in some or all ledgers: {}.",
+            monitoring.rules_off.join(", ")
+        );
+    }
+    if monitoring.lacks_sum_rule {
+        evidence += " The optional rule sum is not configured, and this status does not cover it.";
+    }
+    match facts.age_s(until) > MONITORING_LAG_MAX_S {
+        false if !monitoring.rules_off.is_empty() => (Off, evidence),
+        is_behind => fail_if(is_behind, evidence),
+    }
 }
 
 pub(crate) fn compliance_cases(facts: &Facts) -> Verdict {

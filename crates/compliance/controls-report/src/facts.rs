@@ -146,6 +146,8 @@ pub struct OpenCases {
     pub count: usize,
     /// When the oldest was opened.
     pub oldest_ns: Option<u64>,
+    /// How many of them wait on disk, because they do not fit into memory.
+    pub on_disk: usize,
 }
 
 impl FromIterator<u64> for OpenCases {
@@ -154,6 +156,7 @@ impl FromIterator<u64> for OpenCases {
         times.into_iter().fold(Self::default(), |cases, time| Self {
             count: cases.count + 1,
             oldest_ns: Some(cases.oldest_ns.map_or(time, |oldest| oldest.min(time))),
+            ..cases
         })
     }
 }
@@ -283,8 +286,12 @@ pub struct SanctionsList {
 pub struct Monitoring {
     /// The time up to which it has seen all transfers.
     pub monitored_until_ns: Option<u64>,
-    /// The alerts that opened no case since the writer started.
-    pub dropped_alerts: u64,
+    /// The ledgers that have no decision about structuring.
+    pub undecided_ledgers: usize,
+    /// The names of the rules that are off, in all ledgers or in some.
+    pub rules_off: Vec<&'static str>,
+    /// Whether the bank has not added the optional rule on sums.
+    pub lacks_sum_rule: bool,
     /// The payments that the current rules forgot before their window ended.
     pub forgotten_payments: u64,
 }

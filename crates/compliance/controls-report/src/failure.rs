@@ -38,6 +38,7 @@ impl Failure {
         control: "erasure",
         description: "A destroyed key reappeared in the key store.",
     };
+    /// Only a case that an earlier release has opened is of this kind.
     pub const ALERTS_DROPPED: Self = Self {
         name: "alerts_dropped",
         control: "transaction_monitoring",

@@ -95,6 +95,7 @@ const FAILURES: &[(&str, Change)] = &[
     ("sanctions_screening", |it| on(&mut it.screening).lists[0].dated_ns -= SECOND),
     ("sanctions_screening", |it| on(&mut it.screening).lists.retain(|list| list.is_custom)),
     ("transaction_monitoring", |it| *on(&mut on(&mut it.monitoring).monitored_until_ns) -= SECOND),
+    ("transaction_monitoring", |it| on(&mut it.monitoring).undecided_ledgers = 1),
     ("compliance_cases", |it| it.compliance_cases = opened(&[NOW, NOW - 30 * DAY - SECOND, NOW])),
 ];
 
@@ -227,4 +228,10 @@ fn the_manual_lists_every_control_with_its_requirements() {
         let start = format!("| `{}` | {} |", control.id, control.requirements_text());
         assert!(row.starts_with(&start), "{row} must start with {start}");
     }
+}
+
+#[test]
+fn monitoring_does_not_pass_while_one_of_its_rules_is_off() {
+    let change: Change = |it| on(&mut it.monitoring).rules_off = vec!["structuring"];
+    assert_eq!(ids_after(change, Status::Off), ["transaction_monitoring"]);
 }

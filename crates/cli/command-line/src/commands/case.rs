@@ -4,15 +4,21 @@
 use super::screening::print_hit;
 use crate::output::{self, format_time, print_line};
 use anyhow::Result;
+use api_types::accounts::AccountPage;
 use api_types::cases::{CaseList, CloseCase, StoredCase};
 use api_types::compliance::cases::{
-    CaseDetails, CaseSummary, Clearance, ClearanceList, ComplianceCaseList, RevokeClearance, TakeCaseStep,
+    CaseDetails, CasePayment, CaseSummary, Clearance, ClearanceList, ComplianceCaseList, RevokeClearance,
+    TakeCaseStep,
 };
-use api_types::values::Uint64;
+use api_types::payments::Party;
+use api_types::queries::Lookup;
+use api_types::values::{Decimal, Id, Uint64};
 use clap::{Args, Subcommand};
 use cli_client::admin_client::AdminClient;
+use cli_client::books::{BooksClient, Currencies};
 use cli_client::grpc::RemoteArgs;
 use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 const CLEARANCES_PATH: &str = "/v1/compliance/clearances";
@@ -63,9 +69,9 @@ enum Action {
     /// Pass a compliance case on for a decision or a report.
     Escalate(Step),
     /// Close a compliance case as a false alarm. Its freezes end, and the hit no longer alerts for this party.
-    Clear(Step),
+    Clear(Decision),
     /// Close an escalated compliance case as a true hit or as reported. Its freezes remain.
-    Confirm(Step),
+    Confirm(Decision),
     /// Withdraw the confirmation of a sanctions hit. Its freezes remain until the case is cleared.
     Reopen(Step),
     /// List the cleared sanctions hits, including revoked ones.
@@ -97,14 +103,24 @@ struct Step {
     note: String,
 }
 
+#[derive(Debug, Args)]
+struct Decision {
+    #[command(flatten)]
+    step: Step,
+    /// The number of observations that `show` printed. It is needed if an alert has joined the case since its last step.
+    #[arg(long, value_name = "N")]
+    observation_count: Option<u64>,
+}
+
 /// Runs the command.
 pub fn run(args: &CaseArgs) -> Result<()> {
     let (client, json) = (AdminClient::new(&args.remote)?, args.remote.json);
-    let take = |name: &str, Step { id, note }: &Step| {
+    let take = |name: &str, Step { id, note }: &Step, observation_count: Option<u64>| {
         let step = TakeCaseStep {
             step: name.to_owned(),
             assignee: None,
             note: Some(note.as_str().into()),
+            observation_count: observation_count.map(Uint64),
         };
         client.post_as::<CaseDetails>(&format!("{COMPLIANCE_PATH}/{id}/steps"), &step)
     };
@@ -147,17 +163,20 @@ pub fn run(args: &CaseArgs) -> Result<()> {
                 step: "assign".to_owned(),
                 assignee: Some(user.as_str().into()),
                 note: None,
+                observation_count: None,
             },
         )?,
-        Action::Comment(step) => take("comment", step)?,
-        Action::Escalate(step) => take("escalate", step)?,
-        Action::Clear(step) => take("clear", step)?,
-        Action::Confirm(step) => take("confirm", step)?,
-        Action::Reopen(step) => take("reopen", step)?,
+        Action::Comment(step) => take("comment", step, None)?,
+        Action::Escalate(step) => take("escalate", step, None)?,
+        Action::Clear(it) => take("clear", &it.step, it.observation_count)?,
+        Action::Confirm(it) => take("confirm", &it.step, it.observation_count)?,
+        Action::Reopen(step) => take("reopen", step, None)?,
     };
     match (json, &args.action) {
         (true, _) => println!("{:#}", case.json),
-        (false, Action::Show { .. }) => print_case(&case),
+        (false, Action::Show { .. }) => {
+            print_case(&case, &PaymentPrinter::load(&args.remote, &client, &case)?)
+        }
         (false, _) => print_line(&headline(&case.summary)),
     }
     Ok(())
@@ -219,8 +238,66 @@ fn headline(case: &CaseSummary) -> String {
     )
 }
 
-fn print_case(case: &CaseDetails) {
+/// Prints the payments of a case with the currencies and account names that the caller may read.
+#[derive(Default)]
+struct PaymentPrinter {
+    currencies: Currencies,
+    account_names: BTreeMap<Decimal, String>,
+}
+
+impl PaymentPrinter {
+    fn load(remote: &RemoteArgs, client: &AdminClient, case: &CaseDetails) -> Result<Self> {
+        let payments = case.observations.iter().flat_map(|it| &it.payments);
+        let ids: BTreeSet<Decimal> = payments
+            .flat_map(|it| [it.debit_account_id, it.credit_account_id])
+            .collect();
+        if ids.is_empty() {
+            return Ok(Self::default());
+        }
+        let lookup = Lookup {
+            ids: ids.into_iter().map(|id| Id(id.0)).collect(),
+        };
+        let found = client.query_as::<AccountPage>("/v1/accounts/lookup", &lookup);
+        let accounts = found.map(|it| it.body.accounts).unwrap_or_default();
+        Ok(Self {
+            currencies: BooksClient::new(remote)?.currencies()?,
+            account_names: accounts
+                .into_iter()
+                .filter_map(|it| Some((it.id, it.name?)))
+                .collect(),
+        })
+    }
+
+    fn side(&self, account: Decimal, party: Option<&Party>) -> String {
+        let name = party
+            .and_then(|it| it.name.as_ref())
+            .or(self.account_names.get(&account));
+        let number = party.and_then(|it| it.account_number.as_ref());
+        let details: Vec<&str> = name.into_iter().chain(number).map(String::as_str).collect();
+        match details.is_empty() {
+            true => format!("account {account}"),
+            false => format!("account {account} ({})", details.join(", ")),
+        }
+    }
+
+    fn print(&self, payment: &CasePayment) {
+        let amount = match self.currencies.get(payment.ledger) {
+            Some(it) => output::format_amount(payment.amount.0, it.scale, &it.currency),
+            None => format!("{} minor units", payment.amount),
+        };
+        print_line(&format!(
+            "  {}  {amount} from {} to {}, transfer {}",
+            format_time(payment.timestamp),
+            self.side(payment.debit_account_id, payment.debtor.as_ref()),
+            self.side(payment.credit_account_id, payment.creditor.as_ref()),
+            payment.id
+        ));
+    }
+}
+
+fn print_case(case: &CaseDetails, payments: &PaymentPrinter) {
     print_line(&headline(&case.summary));
+    print_line(&format!("observation count: {}", case.summary.observation_count));
     if let Some(name) = case.summary.name.as_deref() {
         print_line(&format!(
             "name: {name}, in the field {} of {}",
@@ -253,12 +330,16 @@ fn print_case(case: &CaseDetails) {
     }
     case.hits.iter().for_each(print_hit);
     for observation in &case.observations {
+        let rule = observation.rule.as_ref().unwrap_or(&case.summary.kind);
         print_line(&format!(
-            "{}  {}",
+            "{}  {rule}: {}",
             format_time(observation.timestamp),
             observation.detail
         ));
-        if case.summary.name.is_none() {
+        for payment in &observation.payments {
+            payments.print(payment);
+        }
+        if case.summary.name.is_none() && observation.payments.len() < observation.transfer_ids.len() {
             let ids: Vec<String> = observation.transfer_ids.iter().map(ToString::to_string).collect();
             print_line(&format!("  transfers: {}", ids.join(" ")));
         }

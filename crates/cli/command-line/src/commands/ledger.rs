@@ -1,5 +1,6 @@
 //! `shanraq ledger`: lists ledgers and sets their currency and decimals.
 
+use super::aml::{DecisionArg, put_rules, rules_for_new_ledger};
 use crate::output;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
@@ -62,6 +63,9 @@ struct DescribeArgs {
     /// A display name. Default: keep the current name.
     #[arg(long)]
     name: Option<String>,
+    /// The currency's reporting threshold, such as 10000.00, or `off`. A new ledger needs it while monitoring is on.
+    #[arg(long, value_name = "AMOUNT")]
+    structuring: Option<DecisionArg>,
 }
 
 /// The choices are printed as the node sent them.
@@ -98,7 +102,7 @@ pub fn run(args: &LedgerArgs) -> Result<bool> {
         Action::Describe(describe) => {
             let scale = describe.scale()?;
             let mut remote = args.remote.connect()?;
-            describe.run(&mut remote, scale, args.remote.json)
+            describe.run(&mut remote, scale, &args.remote)
         }
     }
 }
@@ -146,7 +150,7 @@ impl DescribeArgs {
         }
     }
 
-    fn run(&self, remote: &mut GrpcClient, scale: u8, json: bool) -> Result<bool> {
+    fn run(&self, remote: &mut GrpcClient, scale: u8, options: &RemoteArgs) -> Result<bool> {
         let name = match &self.name {
             Some(name) => name.clone(),
             None => {
@@ -161,6 +165,7 @@ impl DescribeArgs {
             currency: self.currency.clone(),
             scale: u32::from(scale),
         };
+        let rules = rules_for_new_ledger(options, &description, self.structuring.as_ref())?;
         let request = proto::DescribeLedgerRequest {
             description: Some(description.clone()),
         };
@@ -181,10 +186,14 @@ impl DescribeArgs {
             "scale": description.scale,
             "name": description.name,
         });
-        output::print(&[value], json)?;
-        Ok(matches!(
+        output::print(&[value], options.json)?;
+        let is_described = matches!(
             result,
             DescribeLedgerResult::Described | DescribeLedgerResult::Unchanged
-        ))
+        );
+        if let Some(rules) = rules.filter(|_| is_described) {
+            put_rules(options, rules)?;
+        }
+        Ok(is_described)
     }
 }

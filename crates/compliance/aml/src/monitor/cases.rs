@@ -1,4 +1,4 @@
-//! Decides whether a live monitor's match opens a case, joins one, or is already known.
+//! Decides whether a live monitor's match is a new alert, continues one, or is already known.
 //!
 //! The decision depends only on the stored cases and the payments' times, so a replay repeats nothing.
 
@@ -8,10 +8,10 @@ use crate::{Alert, Rule};
 use foldhash::HashMap;
 use std::collections::VecDeque;
 
-/// A stored case keeps this many observations.
+/// A stored case keeps this many observations of each rule.
 const MAX_OBSERVATIONS: usize = 100;
 
-/// What is stored about the latest case of a rule and a subject.
+/// What the latest case of a subject stores about one rule.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CaseState {
     /// The time of the last payment that it cites.
@@ -36,10 +36,6 @@ struct Case {
 /// The cases that a live monitor knows, with the payments that wait to join them.
 #[derive(Default)]
 pub struct Cases {
-    /// How many more cases may be opened.
-    pub vacancies: usize,
-    /// Matches that opened no case for lack of a vacancy.
-    pub dropped_alerts: u64,
     by_subject: HashMap<(Rule, u128), Case>,
     /// For each rule, the subjects with waiting payments, in order of arrival.
     queues: [VecDeque<u128>; Rule::ALL.len()],
@@ -53,15 +49,6 @@ impl CaseState {
             200
         };
         self.transfers >= max_transfers || self.observations >= MAX_OBSERVATIONS
-    }
-}
-
-/// The vacancies that a rule must leave, so that a flood of its cases cannot keep out those about thresholds.
-fn reserve(rule: Rule) -> usize {
-    match rule {
-        Rule::Structuring => 0,
-        Rule::Sum => 2_500,
-        Rule::FanIn | Rule::FanOut | Rule::PassThrough | Rule::Cycle => 5_000,
     }
 }
 
@@ -81,8 +68,14 @@ fn cited_account(window: &Window, subject: Slot, payment: Sequence, first: Seque
 }
 
 impl Cases {
-    /// Call this for each latest case at the start, and whenever a case is closed.
+    /// Call this for each stored case at the start, and whenever a case is closed.
+    ///
+    /// It has no effect if later payments are known. Those that still wait when their case is closed thus open the next one.
     pub fn set(&mut self, rule: Rule, subject: u128, state: CaseState) {
+        let known = self.by_subject.get(&(rule, subject));
+        if known.is_some_and(|it| it.state.cited_until_ns > state.cited_until_ns) {
+            return;
+        }
         self.by_subject.insert(
             (rule, subject),
             Case {
@@ -128,7 +121,7 @@ impl Cases {
         alerts
     }
 
-    /// Returns whether a match that began with the payment `first` opens a case. `evidence` is oldest first.
+    /// Returns whether a match that began with the payment `first` is a new alert. `evidence` is oldest first.
     pub(super) fn admit(
         &mut self,
         window: &Window,
@@ -164,11 +157,6 @@ impl Cases {
                 _ => return false,
             }
         }
-        if self.vacancies <= reserve(rule) {
-            self.dropped_alerts += 1;
-            return false;
-        }
-        self.vacancies -= 1;
         let state = CaseState {
             cited_until_ns: now_ns,
             closed_at_ns: None,

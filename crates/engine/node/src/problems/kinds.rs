@@ -211,3 +211,11 @@ pub const NO_KEY_STORE: ProblemKind = ProblemKind {
     grace_s: 0,
     remedy: "Name a key store in `privacy.key_store`; see docs/how-to/erase-personal-data.md.",
 };
+
+pub const STRUCTURING_UNDECIDED: ProblemKind = ProblemKind {
+    code: "NOD-0061",
+    title: "a currency is not monitored for structuring",
+    effect: Reported,
+    grace_s: 0,
+    remedy: "Run `shanraq compliance aml enable`, which names the missing decision; see docs/how-to/monitor-transactions.md.",
+};

@@ -1,6 +1,7 @@
 //! The cases of the compliance staff.
 
 use crate::compliance::screening::{ListEdition, SanctionsHit};
+use crate::payments::Party;
 use crate::values::{CaseNote, Decimal, Note, ShortText, Uint64};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -20,8 +21,11 @@ pub struct ComplianceCaseList {
 pub struct CaseSummary {
     /// The case's number.
     pub id: Uint64,
-    /// `sanctions_hit`, `dismissed_hit`, or a monitoring rule such as `fan_in`.
+    /// `sanctions_hit`, `dismissed_hit`, or the monitoring rule that opened the case, such as `fan_in`.
     pub kind: String,
+    /// The other monitoring rules whose alerts have joined the case.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_rules: Vec<String>,
     /// How far the case has come.
     #[schemars(with = "String", extend("enum" = ["open", "escalated", "cleared", "confirmed"]))]
     pub status: CaseStatus,
@@ -66,7 +70,7 @@ pub struct CaseDetails {
     pub hits: Vec<SanctionsHit>,
     /// The lists that were in force when the case was opened.
     pub lists: Vec<ListEdition>,
-    /// The first 100 occurrences, oldest first.
+    /// The first 100 occurrences of each rule, oldest first.
     pub observations: Vec<CaseObservation>,
     /// What people did, oldest first.
     pub history: Vec<CaseHistoryItem>,
@@ -83,6 +87,35 @@ pub struct CaseObservation {
     pub account_ids: Vec<Decimal>,
     /// The transfers involved.
     pub transfer_ids: Vec<Decimal>,
+    /// The monitoring rule that matched, unless it is the case's `kind`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rule: Option<String>,
+    /// For a monitoring alert: those of the transfers that you may look up. It is empty while they cannot be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub payments: Vec<CasePayment>,
+}
+
+/// A booked transfer that an alert cites.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CasePayment {
+    /// The transfer's id.
+    pub id: Decimal,
+    /// In nanoseconds since 1970.
+    pub timestamp: Uint64,
+    /// The ledger of both accounts.
+    pub ledger: u32,
+    /// In minor units.
+    pub amount: Decimal,
+    /// The account that paid.
+    pub debit_account_id: Decimal,
+    /// The account that was paid.
+    pub credit_account_id: Decimal,
+    /// The payer that the payment states.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub debtor: Option<Party>,
+    /// The payee that the payment states.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub creditor: Option<Party>,
 }
 
 /// A step that somebody took in a case.
@@ -117,6 +150,10 @@ pub struct TakeCaseStep {
     /// The comment or the reason, in at most 4,000 characters. Every step but `assign` needs it. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<CaseNote>,
+    /// For `clear` and `confirm`: the case's `observation_count` when you read it. The step is refused if that has changed.
+    /// Without it, the step is refused if an alert has joined the case since the last step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observation_count: Option<Uint64>,
 }
 
 /// Cleared sanctions hits.

@@ -1,5 +1,6 @@
 //! Handlers for the cases of the compliance staff.
 
+use crate::compliance::case_payments::{self, look_up_transfers};
 use crate::compliance::screening::{list_edition, sanctions_hit};
 use crate::shared::{invalid_field, user_name, wait_for_follow_up};
 use access_state::Access;
@@ -68,9 +69,12 @@ pub(super) fn account_number(case: &ComplianceCase, evidence: Option<&Evidence>)
 }
 
 fn case_summary(access: &Access, case: &ComplianceCase, evidence: Option<&Evidence>) -> CaseSummary {
+    let rules = case.observations.iter().filter_map(|it| it.rule.as_ref());
+    let other_rules: BTreeSet<&String> = rules.filter(|rule| **rule != case.kind).collect();
     CaseSummary {
         id: Uint64(case.id),
         kind: case.kind.clone(),
+        other_rules: other_rules.into_iter().cloned().collect(),
         status: match case.status {
             CaseStatus::Open => ApiStatus::Open,
             CaseStatus::Escalated => ApiStatus::Escalated,
@@ -134,6 +138,7 @@ async fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, 
     let case = stored.as_deref().ok_or(ApiError::NotFound("case"))?;
     let evidence = evidence(service, case)?;
     let customers = super::customers::of_case(state, call, case).await?;
+    let payments = case_payments::of_case(state, call, case).await?;
     let accounts = case.observations.iter().flat_map(|it| &it.accounts);
     call.auth_request().note_revealed_accounts(accounts.copied());
     let decimals = |ids: &[u128]| ids.iter().copied().map(Decimal).collect();
@@ -142,6 +147,13 @@ async fn details(state: &ApiState, call: &Call, id: u64) -> Result<CaseDetails, 
         detail: it.detail.clone(),
         account_ids: decimals(&it.accounts),
         transfer_ids: decimals(&it.transfers),
+        rule: it.rule.clone().filter(|rule| *rule != case.kind),
+        payments: it
+            .transfers
+            .iter()
+            .filter_map(|id| payments.get(id))
+            .cloned()
+            .collect(),
     });
     let history = case
         .events
@@ -195,7 +207,7 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<Complianc
     });
     let assignee = assignee.transpose()?;
     let candidates: Box<dyn Iterator<Item = Cow<'_, ComplianceCase>> + '_> = match only_open {
-        true => Box::new(controls.compliance().open_cases_before(before).map(Cow::Borrowed)),
+        true => Box::new(controls.compliance().open_cases_before(before)),
         false => Box::new(controls.compliance().cases_before(before)),
     };
     let mut matching = candidates
@@ -222,7 +234,12 @@ async fn get(state: ApiState, call: Call, input: Input) -> RestResult<CaseDetail
 async fn step(state: ApiState, call: Call, mut input: Input<TakeCaseStep>) -> RestResult<CaseDetails> {
     let body = input.read(&state, &call).await?;
     let (case, gateway) = (params::uint64("id", Some(&input.path_value))?, &state.gateway);
-    let TakeCaseStep { step, assignee, note } = body.parse()?;
+    let TakeCaseStep {
+        step,
+        assignee,
+        note,
+        observation_count,
+    } = body.parse()?;
     let service = gateway.controls.compliance_service(call.auth_request())?;
     let step = match (step.as_str(), assignee) {
         ("assign", Some(ShortText(name))) => {
@@ -260,7 +277,13 @@ async fn step(state: ApiState, call: Call, mut input: Input<TakeCaseStep>) -> Re
     let note = note.map(|CaseNote(note)| service.encrypt(&stored, note.as_bytes()));
     gateway
         .controls
-        .take_case_step(call.auth_request(), case, step, note)
+        .take_case_step(
+            call.auth_request(),
+            case,
+            step,
+            note,
+            observation_count.map(|it| it.0),
+        )
         .await?;
     if step == CaseStep::Confirm {
         wait_for_follow_up(&call, service.wait_until(|it| !it.screening().is_rescreen_due())).await;
@@ -283,7 +306,7 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
         action: state.operations.action_named(name),
         ..call.auth_request()
     };
-    let (mut accounts, mut transfers) = (Vec::<Value>::new(), Vec::<Value>::new());
+    let mut accounts = Vec::<Value>::new();
     for ids in ids(|it| &it.account_ids).chunks(EVENTS_PER_REQUEST_MAX) {
         let found = gateway.reads.lookup_accounts(
             as_operation("lookupAccounts"),
@@ -293,18 +316,8 @@ async fn export(state: ApiState, call: Call, input: Input) -> RestResult<Untyped
             accounts.push(json!(views::account(account)?));
         }
     }
-    for ids in ids(|it| &it.transfer_ids).chunks(EVENTS_PER_REQUEST_MAX) {
-        let found = gateway.reads.lookup_transfers(
-            as_operation("lookupTransfers"),
-            ids.iter().copied().map(TransferId).collect(),
-        );
-        let found = gateway
-            .reads
-            .with_payment_facts(as_operation("lookupTransfers"), found.await?);
-        for transfer in found.await?.into_inner().items {
-            transfers.push(json!(views::transfer(transfer)?));
-        }
-    }
+    let transfer_ids = Vec::from_iter(ids(|it| &it.transfer_ids).into_iter().map(TransferId));
+    let transfers = look_up_transfers(&state, &call, &transfer_ids).await?;
     let number = params::uint64("id", Some(&id))?;
     let (later_transfers, has_more) = super::monitoring::later_transfers(&state, &call, number).await?;
     rendered_response(&json!({

@@ -1,6 +1,7 @@
 //! Handlers for sanctions screening, limits, overdrafts, freezes, transaction monitoring, their cases, reconciliation, closed
 //! periods and the controls report.
 
+mod case_payments;
 pub(crate) mod cases;
 pub(crate) mod clearances;
 pub(crate) mod close_checklist;

@@ -1,5 +1,6 @@
 //! Handlers for the rules of transaction monitoring.
 
+use crate::compliance::case_payments::look_up_transfers;
 use crate::shared::{invalid_field, parse_period, within};
 use aml::{AmlError, Rules};
 use api::error::ApiError;
@@ -12,12 +13,13 @@ use api::rest::reply::{RestResult, Untyped, json_response, large_response};
 use api::service::call::Call;
 use api::service::state::ApiState;
 use api_types::compliance::monitoring::{MonitoringStatus, RunBacktest, SetMonitoring};
+use api_types::values::Decimal;
+use compliance_jobs::Service;
+use controls_state::FAIL_CLOSED_SINCE;
 use controls_state::compliance::ComplianceSetting;
 use gateway::Permission;
-use serde_json::{Value, json};
-
-/// An earlier node cannot read rules with `sum` or `cycle.min_amount`, and would stop monitoring.
-const SUMS_SINCE: u32 = 9;
+use ledger::LedgerDescription;
+use serde_json::Value;
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
@@ -60,45 +62,122 @@ fn resolve(state: &ApiState, call: &Call, given: Option<Rules>) -> Result<Rules,
     Ok(rules.sized_for(state.config.memory_bytes).with_defaults())
 }
 
-fn status(state: &ApiState, call: &Call) -> RestResult<MonitoringStatus> {
-    let in_force = state
-        .gateway
-        .controls
-        .compliance_service(call.auth_request())?
-        .monitoring_rules()?;
+/// The proposal is only advice, so nothing is proposed while the accounts cannot be read.
+async fn own_accounts(call: &Call, service: &Service) -> Vec<u128> {
+    within(call, service.find_own_accounts())
+        .await
+        .unwrap_or_default()
+}
+
+fn status(state: &ApiState, call: &Call, mut own_accounts: Vec<u128>) -> RestResult<MonitoringStatus> {
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
+    let controls = state.gateway.controls.controls(call.auth_request())?;
+    let in_force = service.monitoring_rules()?;
+    let enabled = in_force.is_some();
+    let rules_off = in_force.as_ref().map(Rules::rules_off).unwrap_or_default();
+    let mut rules = in_force
+        .unwrap_or_default()
+        .sized_for(state.config.memory_bytes)
+        .with_defaults();
+    if !enabled {
+        // Sending the defaults back must not count as a decision about structuring or exemptions.
+        rules.decide_structuring(&[]);
+        rules.exempt_accounts = None;
+    }
+    own_accounts.retain(|id| !controls.compliance().is_approved_bank_account(*id));
     json_response(&MonitoringStatus {
-        enabled: in_force.is_some(),
-        rules: in_force
-            .unwrap_or_default()
-            .sized_for(state.config.memory_bytes)
-            .with_defaults(),
+        enabled,
+        undecided_ledgers: service.undecided_ledgers(&rules),
+        rules,
+        rules_off: rules_off.into_iter().map(|it| it.name().to_owned()).collect(),
+        proposed_exempt_accounts: own_accounts.into_iter().map(Decimal).collect(),
+        cases_on_disk: u32::try_from(controls.compliance().open_cases_on_disk()).unwrap_or(u32::MAX),
     })
 }
 
 async fn get(state: ApiState, call: Call, input: Input) -> RestResult<MonitoringStatus> {
     params::parse_query(input.uri.query(), &[])?;
-    status(&state, &call)
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
+    within(&call, service.find_ledgers()).await?;
+    let proposed = match service.monitoring_rules()? {
+        Some(_) => Vec::new(),
+        None => own_accounts(&call, service).await,
+    };
+    status(&state, &call, proposed)
+}
+
+/// The refusal of rules that lack a decision about structuring. It says what to add for each ledger.
+fn undecided(ledgers: &[LedgerDescription], undecided: &[u32]) -> ApiError {
+    let missing = ledgers.iter().filter(|it| undecided.contains(&it.ledger.0)).map(|it| {
+        let number = it.ledger.0;
+        let currency = match it.currency.as_str() {
+            "" => String::new(),
+            currency => format!(" ({currency})"),
+        };
+        format!(
+            r#" For ledger {number}{currency}, add {{"ledger": {number}, "amount": "MINOR_UNITS"}} to `thresholds` or {number} to `off_ledgers`, or pass `--structuring {number}=AMOUNT` or `--structuring {number}=off`."#
+        )
+    });
+    let detail = format!(
+        "needs a decision about structuring for each ledger.{}",
+        String::from_iter(missing)
+    );
+    invalid_field("rules/structuring", detail)
+}
+
+/// The rules with which monitoring is enabled. Only a second person's approval exempts an account that the request omits.
+async fn rules_to_enable(
+    state: &ApiState,
+    call: &Call,
+    mut given: Option<Rules>,
+    own_accounts: &[u128],
+) -> Result<Rules, ApiError> {
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
+    let ledgers = within(call, service.find_ledgers()).await?;
+    let numbers: Vec<u32> = ledgers.iter().map(|it| it.ledger.0).collect();
+    let needs_approval = state
+        .gateway
+        .controls
+        .controls(call.auth_request())?
+        .approval()
+        .is_some();
+    let mut states_off_ledgers = false;
+    if let Some(rules) = &mut given {
+        let listed = rules.structuring.as_ref().and_then(|it| it.off_ledgers.as_ref());
+        states_off_ledgers = listed.is_some_and(|it| !it.is_empty());
+        rules.list_ledgers_left_out(&numbers);
+        if needs_approval && rules.exempt_accounts.is_none() {
+            rules.exempt(own_accounts);
+        }
+    }
+    let mut rules = resolve(state, call, given)?;
+    let missing = rules.undecided_ledgers(&numbers);
+    if !missing.is_empty() {
+        return Err(undecided(&ledgers, &missing));
+    }
+    // A node of the previous release cannot read `off_ledgers`, and would stop monitoring.
+    if !state.gateway.all_nodes_have_rules(FAIL_CLOSED_SINCE) {
+        if states_off_ledgers {
+            let detail = format!("needs rules version {FAIL_CLOSED_SINCE}; finish the update first");
+            return Err(invalid_field("rules/structuring/off_ledgers", detail));
+        }
+        rules.structuring.get_or_insert_default().off_ledgers = None;
+    }
+    Ok(rules)
 }
 
 async fn set(state: ApiState, call: Call, mut input: Input<SetMonitoring>) -> RestResult<MonitoringStatus> {
     let body = input.read(&state, &call).await?;
-    state.gateway.controls.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let SetMonitoring { enabled, rules } = body.parse()?;
-    let rules = resolve(&state, &call, rules)?;
-    if enabled && !state.gateway.all_nodes_have_rules(SUMS_SINCE) {
-        let has_cycle_minimum = rules.cycle.as_ref().is_some_and(|it| it.min_amount.is_some());
-        for (field, is_set) in [
-            ("rules/sum", rules.sum.is_some()),
-            ("rules/cycle/min_amount", has_cycle_minimum),
-        ] {
-            if is_set {
-                return Err(invalid_field(
-                    field,
-                    format!("needs rules version {SUMS_SINCE}; finish the update first"),
-                ));
-            }
+    let mut proposed = Vec::new();
+    let rules = match enabled {
+        true => {
+            proposed = own_accounts(&call, service).await;
+            rules_to_enable(&state, &call, rules, &proposed).await?
         }
-    }
+        false => resolve(&state, &call, rules)?,
+    };
     let json = serde_json::to_string(&rules).or(Err(ApiError::Internal))?;
     let setting = ComplianceSetting::Monitoring(enabled.then_some(json));
     state
@@ -106,7 +185,7 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetMonitoring>) -> Re
         .controls
         .set_compliance(call.auth_request(), setting)
         .await?;
-    status(&state, &call)
+    status(&state, &call, proposed)
 }
 
 /// For the export of a case: the subject's later payments that the case does not cite, and whether there are more.
@@ -115,27 +194,9 @@ pub(super) async fn later_transfers(
     call: &Call,
     case: u64,
 ) -> Result<(Vec<Value>, bool), ApiError> {
-    let gateway = &state.gateway;
-    let service = gateway.controls.compliance_service(call.auth_request())?;
+    let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let (ids, has_more) = within(call, service.uncited_payments(case)).await?;
-    let mut transfers = Vec::new();
-    if !ids.is_empty() {
-        let request = gateway::Request {
-            action: state.operations.action_named("lookupTransfers"),
-            ..call.auth_request()
-        };
-        let found = gateway.reads.lookup_transfers(request, ids).await?;
-        for transfer in gateway
-            .reads
-            .with_payment_facts(request, found)
-            .await?
-            .into_inner()
-            .items
-        {
-            transfers.push(json!(api::views::transfer(transfer)?));
-        }
-    }
-    Ok((transfers, has_more))
+    Ok((look_up_transfers(state, call, &ids).await?, has_more))
 }
 
 async fn backtest(state: ApiState, call: Call, mut input: Input<RunBacktest>) -> RestResult<Untyped> {

@@ -44,6 +44,7 @@ impl ApiState {
     pub async fn check_controls(&self) -> Result<Report, ApiError> {
         let (started, state) = (Instant::now(), self.clone());
         let backups = self.config.monitoring.backups().await;
+        self.gateway.controls.find_monitored_ledgers().await;
         let report = tokio::task::spawn_blocking(move || controls_report::evaluate(&state.facts(backups)));
         let report = report.await.or(Err(ApiError::Internal))?;
         let mut last = self.control_checks.last();

@@ -77,6 +77,11 @@ fn all_problems(state: &ApiState) -> Vec<Problem> {
         &problems::NO_KEY_STORE,
         lacks_key_store.then(|| "the cluster has no store for account keys".to_owned()),
     );
+    let is_undecided = state.gateway.controls.lacks_structuring_decision();
+    list.set(
+        &problems::STRUCTURING_UNDECIDED,
+        is_undecided.then(|| "the monitoring rules have no decision for a ledger".to_owned()),
+    );
     let failing = state
         .deliveries
         .logs()

@@ -6,8 +6,8 @@ use crate::{AuthError, Controls, Request};
 use compliance_jobs::{ComplianceError, Service, StatementImport};
 use controls_state::FAIL_CLOSED_SINCE;
 use controls_state::compliance::{
-    Calendar, Caps, CaseStep, ComplianceAction, ComplianceRefusal, ComplianceSetting, Counter,
-    DECISIONS_SINCE, Freeze, LimitSubject,
+    Calendar, Caps, CaseStep, ComplianceAction, ComplianceRefusal, ComplianceSetting, Counter, Freeze,
+    LimitSubject,
 };
 use controls_state::contract::ChangeKind;
 use controls_state::{Refusal, Setting};
@@ -18,6 +18,10 @@ use node::{ReadError, RequestBody, SubmitError};
 use policy::{Environment, Verdict};
 use reconciliation::Report;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The controls report waits no longer than this for a node whose ledger does not answer.
+const LEDGER_SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Controls {
     /// Starts the node's compliance and data protection work.
@@ -72,22 +76,53 @@ impl Controls {
             .await
     }
 
+    /// Whether monitoring is on, and has no decision about structuring for a ledger that this node has seen.
+    #[must_use]
+    pub fn lacks_structuring_decision(&self) -> bool {
+        let rules = self.compliance.monitoring_rules().ok().flatten();
+        rules.is_some_and(|rules| !self.compliance.undecided_ledgers(&rules).is_empty())
+    }
+
+    /// Looks for ledgers that the monitor has not seen, because they have neither a description nor a recent payment.
+    pub async fn find_monitored_ledgers(&self) {
+        if self.node.controls().compliance().monitoring().is_some() {
+            // A node that cannot read reports that elsewhere, and the next check looks again.
+            _ = tokio::time::timeout(LEDGER_SEARCH_TIMEOUT, self.compliance.find_ledgers()).await;
+        }
+    }
+
     /// Takes a step in a case. While approval is on, clearing or reopening a sanctions hit becomes a proposal.
+    ///
+    /// A step that closes the case is refused unless the case has `seen` observations. Without that number, it is refused if an
+    /// alert has joined the case since the last step.
     pub async fn take_case_step(
         &self,
         request: Request<'_>,
         case: u64,
         step: CaseStep,
         note: Option<String>,
+        seen: Option<u64>,
     ) -> Result<(), AuthError> {
         let controls = self.node.controls();
-        let hit = controls
-            .compliance()
-            .case(case)
-            .filter(|it| it.hit_key().is_some());
-        let has_rules = !self.is_in_cluster || self.node.rules_version() >= DECISIONS_SINCE;
+        let stored = controls.compliance().case(case);
+        let mut observation_count = None;
+        if let (CaseStep::Clear | CaseStep::Confirm, Some(stored)) = (step, &stored) {
+            if seen
+                .or(stored.count_at_last_step)
+                .is_some_and(|it| it != stored.observation_count)
+            {
+                let refusal = Refusal::Compliance(ComplianceRefusal::UnseenObservations);
+                return Err(SubmitError::ControlsRefused(refusal).into());
+            }
+            // The sequencer checks again, because an alert may be on its way.
+            observation_count = controls
+                .compliance()
+                .has_unbounded_cases()
+                .then_some(stored.observation_count);
+        }
+        let hit = stored.filter(|it| it.hit_key().is_some());
         let action = match step {
-            CaseStep::Clear if hit.is_some() && has_rules => {
+            CaseStep::Clear if hit.is_some() => {
                 // Only a clearance that waits is worth activating newer rules.
                 let names_status = self.node.rules_version() >= FAIL_CLOSED_SINCE
                     || !self.is_in_cluster && self.node.is_approval_enabled();
@@ -101,7 +136,7 @@ impl Controls {
                     .set_compliance(request, ComplianceSetting::ReopenHit { case, note })
                     .await;
             }
-            CaseStep::Confirm if has_rules && let Some(hit) = &hit => {
+            CaseStep::Confirm if let Some(hit) = &hit => {
                 let customers = self
                     .await_read(request.deadline, self.compliance.customers_of_case(hit))
                     .await?;
@@ -111,7 +146,12 @@ impl Controls {
                     customers,
                 }
             }
-            _ => ComplianceAction::UpdateCase { case, step, note },
+            _ => ComplianceAction::UpdateCase {
+                case,
+                step,
+                note,
+                observation_count,
+            },
         };
         self.record_compliance(request, action, Vec::new())
             .await

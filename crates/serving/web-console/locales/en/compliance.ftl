@@ -77,9 +77,19 @@ case-do-reopen = Reopen the case
 case-do-confirm = Confirm and close
 case-do-assign = Assign
 monitoring = Transaction monitoring
-monitoring-hint = It opens a case for structuring, many payers or payees, pass-through, cycles and large totals. We recommend thresholds for the rules structuring and sum, which are off without them. To change or try the rules, use: shanraq compliance aml
-monitoring-turn-on = Turn on with the default rules
+monitoring-hint = It opens a case for structuring, many payers or payees, pass-through, cycles and large totals. Each currency needs a decision about structuring. To change or try the other rules, use: shanraq compliance aml
+monitoring-turn-on = Turn on monitoring
 monitoring-turn-off = Turn off and forget the rules
+monitoring-incomplete = Incomplete
+monitoring-rules-off = These rules are off in some or all currencies: { $rules }.
+monitoring-exempt = Exempt account
+monitoring-exempt-hint = These accounts seem to be the bank's own. A selected account is never flagged, so check each one.
+structuring-threshold = Reporting threshold
+structuring-threshold-hint = Monitoring looks for repeated payments just under this amount. It is needed while monitoring is on.
+structuring-off = Do not look for structuring in this currency
+structuring-decide = Save the decision
+structuring-undecided = Structuring is not monitored in these currencies, because nobody has decided on a threshold: { $currencies }.
+refusal-structuring_undecided = For each currency, either enter a threshold such as 10000.00, or choose not to look for structuring.
 
 ## Sanctions lists
 

@@ -1,6 +1,6 @@
 //! Sanctions hits and suspicious patterns: the queue, and one case with its evidence and its next steps.
 
-use super::{button, finish, hits_table, review};
+use super::{finish, hits_table, monitoring};
 use crate::controls::label;
 use crate::layout::PageResult;
 use crate::money::directory::{Directory, short_id};
@@ -8,8 +8,10 @@ use crate::money::readable;
 use crate::params::{Params, encode, url};
 use crate::ui::{self, Field, Tone};
 use crate::visitor::Visitor;
-use api_types::compliance::cases::{CaseDetails, CaseStatus, CaseSummary, ComplianceCaseList, TakeCaseStep};
-use api_types::compliance::monitoring::{MonitoringStatus, SetMonitoring};
+use api_types::compliance::cases::{
+    CaseDetails, CaseObservation, CaseStatus, CaseSummary, ComplianceCaseList, TakeCaseStep,
+};
+use api_types::payments::Party;
 use api_types::values::{Decimal, Uint64};
 use axum::extract::Path;
 use axum::http::{HeaderValue, header};
@@ -51,27 +53,8 @@ pub(super) async fn list(v: Visitor, query: Params) -> PageResult {
     queue(&v, &query, html! {}).await
 }
 
-pub(super) async fn switch_monitoring(v: Visitor, form: Params) -> PageResult {
-    if review::is_due(&form) {
-        let setting = review::switch(&v, t!(v, "monitoring"), form.get("enabled") == "true");
-        return Ok(review::page(&v, PATH, &form, html! {}, &[setting]));
-    }
-    let switched = v
-        .put(
-            "/v1/aml/rules",
-            &SetMonitoring {
-                enabled: form.get("enabled") == "true",
-                rules: None,
-            },
-        )
-        .await;
-    finish(&v, switched.map(|_| PATH.to_owned()), async |notice| {
-        queue(&v, &Params::default(), notice).await
-    })
-    .await
-}
-
-async fn queue(v: &Visitor, query: &Params, notice: Html) -> PageResult {
+/// `query` is the page's query, or the refused form of the monitoring card.
+pub(super) async fn queue(v: &Visitor, query: &Params, notice: Html) -> PageResult {
     let (view, before) = (query.get("view"), query.get("before"));
     let assignee = if view == "mine" {
         v.name().unwrap_or_default()
@@ -91,10 +74,7 @@ async fn queue(v: &Visitor, query: &Params, notice: Html) -> PageResult {
         .flat_map(|it| readable::accounts_in(&it.detail).into_iter().chain(it.account_id))
         .collect();
     let directory = Directory::load(v, &accounts).await?;
-    let monitoring = match v.can("getMonitoringRules") {
-        true => Some(v.get_as::<MonitoringStatus>("/v1/aml/rules").await?),
-        false => None,
-    };
+    let monitoring_card = monitoring::card(v, query).await?;
     let head = html! {
         th { (t!(v, "case")) } th { (t!(v, "case-subject")) } th { (t!(v, "compliance-status")) }
         th.secondary { (t!(v, "case-assignee")) } th.secondary { (t!(v, "case-opened")) }
@@ -102,7 +82,10 @@ async fn queue(v: &Visitor, query: &Params, notice: Html) -> PageResult {
     let rows = html! {
         @for case in &list.cases {
             tr {
-                td { (link(v, case.id)) div.muted { (label(v, "case-kind", &case.kind)) } }
+                td {
+                    (link(v, case.id))
+                    @for kind in std::iter::once(&case.kind).chain(&case.other_rules) { div.muted { (label(v, "case-kind", kind)) } }
+                }
                 td {
                     @if is_evidence_withheld(case) { em { (t!(v, "case-name-withheld")) } } @else { strong { bdi { (case.name.as_deref().unwrap_or_default()) } } }
                     @if let Some(id) = case.account_id.filter(|_| case.kind != "sanctions_hit") { (directory.link(v, id)) }
@@ -134,23 +117,9 @@ async fn queue(v: &Visitor, query: &Params, notice: Html) -> PageResult {
             }
             (ui::pagination(v, first.as_deref(), next.as_deref()))
         }
-        @if let Some(status) = &monitoring { (monitoring_card(v, status)) }
+        (monitoring_card)
     };
     Ok(v.page(&t!(v, "compliance-cases"), content))
-}
-
-fn monitoring_card(v: &Visitor, status: &MonitoringStatus) -> Html {
-    let is_on = status.enabled;
-    let (tone, state, switch) = match is_on {
-        true => (Tone::Good, "compliance-on", "monitoring-turn-off"),
-        false => (Tone::Neutral, "compliance-off", "monitoring-turn-on"),
-    };
-    let body = html! {
-        p.muted { (t!(v, "monitoring-hint")) }
-        @if is_on { details { summary { (t!(v, "controls-rules-in-force")) } pre { (format!("{:#}", serde_json::json!(status.rules))) } } }
-        @if v.can("setMonitoringRules") { (button(v, PATH, &t!(v, switch), &[("enabled", &(!is_on).to_string()), review::FIELD])) }
-    };
-    ui::card_with(&t!(v, "monitoring"), ui::badge(tone, &t!(v, state)), body)
 }
 
 pub(super) async fn show(v: Visitor, Path(id): Path<String>) -> PageResult {
@@ -162,6 +131,7 @@ pub(super) async fn step(v: Visitor, Path(id): Path<String>, form: Params) -> Pa
         step: form.get("step").to_owned(),
         assignee: form.given("assignee").map(Into::into),
         note: form.given("note").map(Into::into),
+        observation_count: form.get("observation_count").parse().ok().map(Uint64),
     };
     let taken = v.post(&format!("{API}/{}/steps", encode(&id)), &body).await;
     let location = format!("{PATH}/{}", encode(&id));
@@ -186,7 +156,9 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Html) -> PageResult 
     let observed = details.observations.iter();
     let accounts = observed.flat_map(|it| it.account_ids.iter().take(LINKS_MAX));
     let accounts = accounts.chain(details.customers.iter().flat_map(|it| &it.account_ids));
-    let directory = Directory::load(v, &accounts.copied().collect::<Vec<_>>()).await?;
+    let cited = details.observations.iter().flat_map(|it| &it.payments);
+    let sides = cited.flat_map(|it| [it.debit_account_id, it.credit_account_id]);
+    let directory = Directory::load(v, &accounts.copied().chain(sides).collect::<Vec<_>>()).await?;
     let facts = ui::facts(&[
         (t!(v, "case-screened-name"), ui::user_text(case.name.as_deref())),
         (
@@ -235,18 +207,48 @@ async fn page(v: &Visitor, id: &str, form: &Params, notice: Html) -> PageResult 
     ))
 }
 
+/// One side of a payment: the party that it states, and the account.
+fn side(v: &Visitor, directory: &Directory, account: Decimal, party: Option<&Party>) -> Html {
+    let stated = party
+        .into_iter()
+        .flat_map(|it| [&it.name, &it.account_number])
+        .flatten();
+    html! { @for text in stated { bdi { (text) } ", " } (directory.link(v, account)) }
+}
+
+/// An observation's payments with their amounts and parties, or only their ids if the visitor cannot read them.
+fn payments(v: &Visitor, observation: &CaseObservation, directory: &Directory) -> Html {
+    let is_unread = |id: &&Decimal| observation.payments.iter().all(|it| it.id != **id);
+    html! {
+        @for it in &observation.payments {
+            div {
+                a href={ "/console/transfers/" (it.id) } { (directory.money(v, it.ledger, it.amount)) } " "
+                (side(v, directory, it.debit_account_id, it.debtor.as_ref())) " → "
+                (side(v, directory, it.credit_account_id, it.creditor.as_ref())) " "
+                span.muted { (v.time(it.timestamp)) }
+            }
+        }
+        @for &id in observation.transfer_ids.iter().filter(is_unread).take(LINKS_MAX) {
+            div { a.id.unbroken href={ "/console/transfers/" (id) } { (short_id(id)) } }
+        }
+    }
+}
+
 fn observations(v: &Visitor, details: &CaseDetails, directory: &Directory) -> Html {
     let head = html! {
         th { (t!(v, "compliance-time")) } th { (t!(v, "case-detail")) }
-        th { (t!(v, "accounts")) } th.secondary { (t!(v, "transfers")) }
+        th { (t!(v, "accounts")) }
     };
     let rows = html! {
         @for it in &details.observations {
             tr {
                 td { (v.time(it.timestamp)) }
-                td lang="en" { (detail(v, directory, &it.detail, it.account_ids.first().copied())) }
+                td {
+                    @if let Some(rule) = &it.rule { strong { (label(v, "case-kind", rule)) } }
+                    div lang="en" { (detail(v, directory, &it.detail, it.account_ids.first().copied())) }
+                    (payments(v, it, directory))
+                }
                 td { @for &id in it.account_ids.iter().take(LINKS_MAX) { div { (directory.link(v, id)) } } }
-                td.secondary { @for &id in it.transfer_ids.iter().take(LINKS_MAX) { div { a.id.unbroken href={ "/console/transfers/" (id) } { (short_id(id)) } } } }
             }
         }
     };
@@ -286,6 +288,7 @@ fn steps(v: &Visitor, case: &CaseSummary, form: &Params) -> Html {
         "escalate"
     };
     let decide = html! {
+        (ui::hidden("observation_count", &case.observation_count.to_string()))
         (Field::new("note", t!(v, "controls-note"), form.get("note")).lines(3).hint(t!(v, "case-note-hint")).required())
         p.actions {
             @for step in ["comment", "clear", further_step] {

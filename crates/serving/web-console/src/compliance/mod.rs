@@ -6,6 +6,7 @@ mod clearances;
 pub(crate) mod close_checklist;
 mod limit_review;
 mod limits;
+pub(crate) mod monitoring;
 mod periods;
 mod privacy;
 mod reconciliation;
@@ -70,10 +71,7 @@ pub(crate) const NAVIGATION: &[NavItem] = &[
 
 pub(crate) fn routes() -> Router {
     Router::new()
-        .route(
-            cases::PATH,
-            get(cases::list).merge(post(cases::switch_monitoring)),
-        )
+        .route(cases::PATH, get(cases::list).merge(post(monitoring::switch)))
         .route(
             "/console/compliance-cases/{id}",
             get(cases::show).merge(post(cases::step)),

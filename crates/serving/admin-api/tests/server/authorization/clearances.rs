@@ -200,7 +200,7 @@ async fn a_number_in_the_directory_is_no_outside_number_and_is_rescreened() {
 async fn a_clearance_without_a_number_frees_other_payments_only_for_a_known_customer() {
     let bank = Bank::with_accounts().await;
     let key = &bank.root_key;
-    let rules = json!({ "enabled": true, "rules": { "exempt_accounts": ["6"] } });
+    let rules = json!({ "enabled": true, "rules": { "exempt_accounts": ["6"], "structuring": { "enabled": false } } });
     bank.put(key, "/v1/aml/rules", rules).await.ok();
     import_list(&bank, LISTED).await;
     for (payer, metadata, is_customer) in [

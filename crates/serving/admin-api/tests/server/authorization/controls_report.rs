@@ -368,13 +368,53 @@ async fn forgotten_payments_fail_monitoring_until_their_case_is_closed() {
     let bank = Bank::with_accounts().await;
     let payments = [1, 2, 3].map(|id| transfer(id, 1, 2, 5, json!({})));
     bank.book(&bank.root_key, &payments).await;
+    let thresholds = [978, 840].map(|ledger| json!({ "ledger": ledger, "amount": "1000000" }));
     for max_payments in [2, 1_000] {
-        let rules = json!({ "enabled": true, "rules": { "max_payments": max_payments } });
-        bank.set("/v1/aml/rules", rules).await;
+        let rules = json!({ "max_payments": max_payments, "structuring": { "thresholds": thresholds } });
+        bank.set("/v1/aml/rules", json!({ "enabled": true, "rules": rules }))
+            .await;
         bank.wait_for_status("transaction_monitoring", "fail").await;
     }
     bank.close_failure("payments_forgotten").await;
     bank.wait_for_status("transaction_monitoring", "pass").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn monitoring_passes_only_with_a_structuring_threshold_for_every_ledger() {
+    let bank = Bank::with_accounts().await;
+    let key = &bank.root_key;
+    let enable = |with_threshold: &[u32], off: &[u32]| {
+        let thresholds = with_threshold
+            .iter()
+            .map(|it| json!({ "ledger": it, "amount": "1000000" }));
+        let structuring = json!({ "thresholds": Vec::from_iter(thresholds), "off_ledgers": off });
+        json!({ "enabled": true, "rules": { "structuring": structuring } })
+    };
+    for incomplete in [json!({ "enabled": true }), enable(&[978], &[])] {
+        let refusal = bank.put(key, "/v1/aml/rules", incomplete).await.json();
+        assert_eq!(refusal["code"], "API-0001");
+        assert!(refusal.to_string().contains("--structuring 840=off"), "{refusal}");
+    }
+    bank.set("/v1/aml/rules", enable(&[978, 840], &[])).await;
+    bank.wait_for_status("transaction_monitoring", "pass").await;
+
+    let account = json!({ "id": "21", "ledger": 398, "code": 10 });
+    bank.post(key, "/v1/accounts", json!({ "accounts": [account] }))
+        .await
+        .ok();
+    assert_status(&bank.report().await, "transaction_monitoring", "fail");
+    assert_eq!(
+        bank.get(key, "/v1/aml/rules").await.ok()["undecided_ledgers"],
+        json!([398])
+    );
+    assert!(
+        bank.get(key, "/status").await.ok()["problems"]
+            .to_string()
+            .contains("NOD-0061")
+    );
+
+    bank.set("/v1/aml/rules", enable(&[978, 840], &[398])).await;
+    bank.wait_for_status("transaction_monitoring", "off").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

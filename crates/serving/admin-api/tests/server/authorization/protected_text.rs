@@ -149,7 +149,7 @@ async fn a_case_does_not_protect_the_other_customers_of_a_cash_account() {
     bank.book(&bank.root_key, &transfers).await;
     bank.close(2).await;
     bank.assert_erasure_blocked(2, "which is open").await;
-    let rules = json!({ "enabled": true, "rules": { "exempt_accounts": ["4"] } });
+    let rules = json!({ "enabled": true, "rules": { "exempt_accounts": ["4"], "structuring": { "enabled": false } } });
     bank.put(&bank.root_key, "/v1/aml/rules", rules).await.ok();
     bank.assert_erasure_blocked(4, "which is open").await;
     assert_eq!(bank.erase(2, true).await.ok()["status"], "suppressed");

@@ -36,7 +36,7 @@ async fn payees_at_other_banks_open_a_case_join_it_and_open_another_once_it_is_c
     let bank = Bank::with_accounts().await;
     let rules = |window_s: u32| {
         let fan_out = json!({ "min_counterparties": 3, "window_s": window_s });
-        json!({ "enabled": true, "rules": { "exempt_accounts": ["2"], "fan_out": fan_out } })
+        json!({ "enabled": true, "rules": { "exempt_accounts": ["2"], "fan_out": fan_out, "structuring": { "enabled": false } } })
     };
     pay_other_banks(&bank, 1..6).await;
     bank.book(&bank.root_key, &[transfer(50, 1, 2, 5, json!({}))])
@@ -57,4 +57,61 @@ async fn payees_at_other_banks_open_a_case_join_it_and_open_another_once_it_is_c
         .await
         .ok();
     assert_eq!(report["flagged_accounts"], json!(["1"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_alerts_about_a_customer_join_one_case_which_no_earlier_decision_closes() {
+    let bank = Bank::with_accounts().await;
+    let key = &bank.root_key;
+    let accounts = [("4", "0"), ("5", "101")]
+        .map(|(id, owner)| json!({ "id": id, "ledger": 978, "code": 10, "user_data_128": owner }));
+    bank.post(key, "/v1/accounts", json!({ "accounts": accounts }))
+        .await
+        .ok();
+    assert_eq!(
+        bank.get(key, "/v1/aml/rules").await.ok()["proposed_exempt_accounts"],
+        json!(["4"])
+    );
+    let threshold = |amount: &str| json!({ "thresholds": [{ "ledger": 978, "amount": amount }] });
+    let rules = json!({
+        "ledgers": [978], "exempt_accounts": ["4"], "structuring": threshold("1000000"), "sum": threshold("9000000"),
+    });
+    bank.put(key, "/v1/aml/rules", json!({ "enabled": true, "rules": rules }))
+        .await
+        .ok();
+
+    let deposits = [1, 2, 3].map(|id| {
+        transfer(
+            id,
+            4,
+            1,
+            950_000,
+            json!({ "metadata": { "debtor_name": "Ada Quill" } }),
+        )
+    });
+    bank.book(key, &deposits).await;
+    let case = wait_for_newest_case(&bank, 3).await["case"].take();
+    let payment = &case["observations"][0]["payments"][2];
+    assert_eq!(
+        [
+            &payment["amount"],
+            &payment["debtor"]["name"],
+            &payment["credit_account_id"]
+        ],
+        ["950000", "Ada Quill", "1"]
+    );
+    take_step(&bank, &case, "escalate").await;
+
+    // This is the customer's other account.
+    bank.book(key, &[transfer(4, 4, 5, 8_000_000, json!({}))]).await;
+    assert_eq!(
+        wait_for_newest_case(&bank, 4).await["case"]["other_rules"],
+        json!(["sum"])
+    );
+    assert_eq!(cases(&bank).await.len(), 1);
+    let path = format!("/v1/compliance/cases/{}/steps", json_str(&case["id"]));
+    let mut confirm = json!({ "step": "confirm", "note": "reported" });
+    assert_eq!(bank.post(key, &path, confirm.clone()).await.status, 422);
+    confirm["observation_count"] = json!("2");
+    assert_eq!(bank.post(key, &path, confirm).await.ok()["status"], "confirmed");
 }

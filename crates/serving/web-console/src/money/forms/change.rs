@@ -2,11 +2,13 @@
 
 use super::close_account::keep_closed_if_empty;
 use super::refused;
+use crate::compliance::monitoring;
 use crate::json::parse_outcome;
 use crate::problem::Problem;
 use crate::visitor::Visitor;
 use api_types::account_numbers::{AccountNumberSet, SetAccountNumber};
 use api_types::accounts::{AccountResults, AccountsDescribed, CreateAccounts, DescribeAccount};
+use api_types::compliance::monitoring::{MonitoringStatus, SetMonitoring};
 use api_types::ledgers::{DescribeLedger, DescribeLedgerResult};
 use api_types::queries::Lookup;
 use api_types::schedule::CancelResults;
@@ -27,6 +29,7 @@ pub(super) enum Change {
     VoidTransaction(u128, VoidTransaction),
     Cancel(Lookup),
     DescribeLedger(u32, DescribeLedger),
+    SetMonitoring(Box<SetMonitoring>),
     CreateAccount(CreateAccounts),
     DescribeAccount(u128, DescribeAccount),
     SetAccountNumber(u128, SetAccountNumber),
@@ -63,6 +66,7 @@ impl Change {
             Self::VoidTransaction(id, body) => v.post(&format!("/v1/transactions/{id}/void"), body).await,
             Self::Cancel(body) => v.post("/v1/transfers/cancel", body).await,
             Self::DescribeLedger(ledger, body) => v.put(&format!("/v1/ledgers/{ledger}"), body).await,
+            Self::SetMonitoring(body) => v.put(monitoring::API, body).await,
             Self::CreateAccount(body) => v.post("/v1/accounts", body).await,
             Self::SetAccountNumber(id, body) => v.put(&format!("/v1/accounts/{id}/number"), body).await,
             Self::DescribeAccount(id, body) => v.put(&format!("/v1/accounts/{id}/label"), body).await,
@@ -84,6 +88,7 @@ impl Change {
             | Self::ReverseTransaction(..) => return parse_outcome::<Booking>(response).map(drop),
             Self::SetAccountNumber(..) => return parse_outcome::<AccountNumberSet>(response).map(drop),
             Self::DescribeAccount(..) => return parse_outcome::<AccountsDescribed>(response).map(drop),
+            Self::SetMonitoring(_) => return parse_outcome::<MonitoringStatus>(response).map(drop),
             Self::KeepClosedIfEmpty { .. } => None,
             Self::Transaction(_) => {
                 let TransactionResult {

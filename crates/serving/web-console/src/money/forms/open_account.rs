@@ -2,6 +2,7 @@
 
 use super::draft::WHOLE_FORM;
 use super::{Change, Check, Draft, MoneyForm, Plan, Subject};
+use crate::compliance::monitoring;
 use crate::money::account::kind_key;
 use crate::money::directory::ledger_name;
 use crate::money::{label, resolver};
@@ -10,6 +11,7 @@ use crate::ui;
 use crate::visitor::Visitor;
 use api_types::account_numbers::{LookupAccountNumbers, NumberInCurrency, NumberRoutes};
 use api_types::accounts::{AccountPage, CreateAccounts, NewAccount, StoredAccount};
+use api_types::compliance::monitoring::{MonitoringStatus, SetMonitoring};
 use api_types::ledgers::{DescribeLedger, Ledger};
 use api_types::queries::Query;
 use api_types::reports::{ChartAccount, ChartOfAccounts};
@@ -19,6 +21,7 @@ use maud::{Html, html};
 
 const NEW_LEDGER: &str = "new";
 const SCALE_MAX: u32 = 18;
+const STRUCTURING: &str = "structuring";
 
 pub(super) struct OpenAccount;
 
@@ -32,6 +35,9 @@ fn new_ledger_fields(draft: &Draft) -> Html {
                 (draft.field("currency", t!(v, "ledger-currency-code")).hint(t!(v, "ledger-currency-hint")))
                 (draft.field("scale", t!(v, "ledger-scale")).hint(t!(v, "ledger-scale-hint")))
                 (draft.field("number", t!(v, "ledger-number")).hint(t!(v, "ledger-number-hint")))
+            }
+            @if v.can("setMonitoringRules") {
+                (monitoring::decision_fields(v, STRUCTURING, draft.field(STRUCTURING, t!(v, "structuring-threshold")), &draft.params))
             }
         }
     }
@@ -89,6 +95,32 @@ async fn new_ledger(draft: &mut Draft) -> Option<Ledger> {
         true => Some(ledger),
         false => draft.reject("number", t!(draft.v, "ledger-error-taken")),
     }
+}
+
+/// The requests that add a new ledger's decision about structuring to the monitoring rules, if those need one.
+async fn monitoring_changes(draft: &mut Draft, ledger: &Ledger) -> Option<Vec<Change>> {
+    if draft.get("ledger") != NEW_LEDGER || !draft.v.can("setMonitoringRules") {
+        return Some(Vec::new());
+    }
+    let status: MonitoringStatus = match draft.v.get_as(monitoring::API).await {
+        Ok(status) => status,
+        Err(problem) if problem.is_forbidden() => return Some(Vec::new()),
+        Err(problem) => return draft.reject(WHOLE_FORM, problem.message(draft.v.language)),
+    };
+    let mut rules = status.rules;
+    if !status.enabled || rules.undecided_ledgers(&[ledger.ledger]).is_empty() {
+        return Some(Vec::new());
+    }
+    let Some(decision) = monitoring::decision(&draft.v, STRUCTURING, &draft.params, ledger.scale.into())
+    else {
+        return draft.reject(STRUCTURING, refusal(draft.v.language, "structuring_undecided"));
+    };
+    rules.decide_structuring(&[(ledger.ledger, decision)]);
+    let body = SetMonitoring {
+        enabled: true,
+        rules: Some(rules),
+    };
+    Some(vec![Change::SetMonitoring(Box::new(body))])
 }
 
 async fn chosen_ledger(draft: &mut Draft) -> Option<Ledger> {
@@ -292,6 +324,7 @@ impl MoneyForm for OpenAccount {
             );
         }
         check_number(draft, &ledger).await?;
+        let monitoring_changes = monitoring_changes(draft, &ledger).await?;
         let owner = owner(draft).await?;
         let described_code = describe_code(&draft.v, chart, code?);
         let flags: &[&str] = match draft.get("kind") {
@@ -348,6 +381,8 @@ impl MoneyForm for OpenAccount {
         if label.name.is_some() || !aliases.is_empty() {
             requests.push(Change::DescribeAccount(id, label));
         }
+        // These come last, because they may wait for approval.
+        requests.extend(monitoring_changes);
         Some(Plan {
             summary,
             check: Check::Nothing,

@@ -276,7 +276,13 @@ fn enable_controls(bank: &mut Environment) {
     }
     let limit = json!({ "owner": { "account_id": LIMITED_PAYER.to_string() }, "daily_amount": "1" });
     bank.administer("PUT", "/v1/limits", &limit);
-    bank.administer("PUT", "/v1/aml/rules", &json!({ "enabled": true }));
+    let structuring = json!({ "thresholds": [{ "ledger": 1, "amount": "1000000" }] });
+    let rules = json!({ "ledgers": [1], "exempt_accounts": [], "structuring": structuring });
+    bank.administer(
+        "PUT",
+        "/v1/aml/rules",
+        &json!({ "enabled": true, "rules": rules }),
+    );
 }
 
 fn pay(client: &Client, id: u32, payer: u32, payee: u128, amount: u64, name: &str) -> Value {

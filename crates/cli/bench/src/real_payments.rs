@@ -146,10 +146,7 @@ pub async fn run(args: &BenchArgs) -> Result<BenchReport> {
         "forgotten_payments",
         metric(&metrics, "shanraq_aml_forgotten_payments_total"),
     );
-    bench.add_result(
-        "dropped_alerts",
-        metric(&metrics, "shanraq_aml_dropped_alerts_total"),
-    );
+    bench.add_result("open_cases", metric(&metrics, "shanraq_compliance_open_cases"));
     outcome.transfers = outcome.transfers.saturating_sub(outcome.errors);
     outcome.errors = [&first_half, &outcome]
         .iter()

@@ -222,7 +222,6 @@ const CASES: &[Case] = &[
     case("TransactionMonitoringIsIncomplete", 12, &["shanraq_aml_forgotten_payments_total{host=\"h1\"} 0+1x60"], &["shanraq_aml_forgotten_payments_total{host=\"h1\"} 9+0x60"]),
     case("TransactionMonitoringIsIncomplete", 12, &["shanraq_aml_truncated_searches_total{host=\"h1\"} 0+1x60"], &["shanraq_aml_truncated_searches_total{host=\"h1\"} 9+0x60"]),
     case("TransactionMonitoringIsBehind", 12, &["shanraq_aml_lag_seconds{host=\"h1\"} 4000+15x60"], &["shanraq_aml_lag_seconds{host=\"h1\"} 1+0x60"]),
-    case("TransactionMonitoringIsBehind", 12, &["shanraq_aml_dropped_alerts_total{host=\"h1\"} 0+1x60"], &["shanraq_aml_dropped_alerts_total{host=\"h1\"} 9+0x60"]),
     case("KeyStoreIsFailing", 12, &["shanraq_key_store_failing{host=\"h1\"} 1+0x60"], &["shanraq_key_store_failing{host=\"h1\"} 0+0x60"]),
     case("ErasureIsOverdue", 1, &["shanraq_erased_accounts{host=\"h1\", state=\"overdue\"} 1+0x20"], &["shanraq_erased_accounts{host=\"h1\", state=\"pending\"} 1+0x20"]),
     case("BreakIsOld", 1, &["shanraq_reconciliation_oldest_break_seconds{host=\"h1\"} 691200+0x20"], &["shanraq_reconciliation_oldest_break_seconds{host=\"h1\"} 604800+0x20"]),

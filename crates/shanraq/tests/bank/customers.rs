@@ -68,7 +68,7 @@ fn a_confirmed_holder_is_frozen_with_all_accounts_until_two_people_clear_the_hit
             .1["proposal"],
         Value::Null
     );
-    let rules = json!({ "enabled": true, "rules": { "exempt_accounts": [later[0].to_string()] } });
+    let rules = json!({ "enabled": true, "rules": { "exempt_accounts": [later[0].to_string()], "structuring": { "enabled": false } } });
     let declaration = bank.propose("PUT", "/v1/aml/rules", &rules);
     assert!(
         as_approver(bank, &declaration)
@@ -100,7 +100,7 @@ fn a_confirmed_holder_is_frozen_with_all_accounts_until_two_people_clear_the_hit
 #[ignore = "slow: runs the binary"]
 fn monitoring_adds_up_a_customers_accounts_and_ignores_moves_between_them() {
     let bank = &mut Bank::start(2);
-    let rules = json!({ "exempt_accounts": ["1"], "structuring": { "thresholds": [{ "ledger": 1, "amount": "100" }] } });
+    let rules = json!({ "ledgers": [1], "exempt_accounts": ["1"], "structuring": { "thresholds": [{ "ledger": 1, "amount": "100" }] } });
     bank.change(
         "PUT",
         "/v1/aml/rules",

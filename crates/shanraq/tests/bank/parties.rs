@@ -139,8 +139,7 @@ fn only_refunds_to_others_are_monitored(bank: &mut Bank) {
     }
     bank.environment.kill_and_restart();
     let off = json!({ "enabled": false });
-    let rules =
-        json!({ "exempt_accounts": ["1"], "fan_out": { "min_counterparties": 3 }, "pass_through": off });
+    let rules = json!({ "exempt_accounts": ["1"], "fan_out": { "min_counterparties": 3 }, "pass_through": off, "structuring": off });
     bank.change(
         "PUT",
         "/v1/aml/rules",

@@ -105,7 +105,11 @@ fn a_scheduled_hit_fails_when_due_and_monitoring_resumes_after_a_kill() {
         "rules.toml",
         "[fan_out]\nmin_counterparties = 3\n",
     );
-    let output = node.run_ok(&format!("compliance aml enable --rules {rules}"));
+    node.run(&format!("compliance aml enable --rules {rules}"))
+        .assert_fails(1, &["--structuring 1=off"]);
+    let output = node.run_ok(&format!(
+        "compliance aml enable --rules {rules} --structuring 1=off"
+    ));
     assert!(output.stderr.contains("off: structuring, sum."), "{output:?}");
     assert_eq!(
         [pay(&node, 1, 2, "--amount 1"), pay(&node, 2, 3, "--amount 1")],
@@ -117,6 +121,20 @@ fn a_scheduled_hit_fails_when_due_and_monitoring_resumes_after_a_kill() {
     assert_eq!(pay(&node, 3, 4, "--amount 1"), "created");
     eventually(|| node.run_ok("compliance case list").stdout.contains("fan_out"));
     assert!(node.run_ok("compliance aml backtest").stdout.contains("fan_out"));
+    let shown = node.run_ok("compliance case show 1").stdout;
+    assert!(
+        shown.contains("minor units from account 1 to account 4"),
+        "{shown}"
+    );
+
+    let describe = "ledger describe --ledger 978 --currency EUR";
+    node.run(describe).assert_fails(1, &["--structuring"]);
+    node.run_ok(&format!("{describe} --structuring 10000.00"));
+    let rules = node.run_ok("compliance aml rules --json").json();
+    assert_eq!(
+        rules["rules"]["structuring"]["thresholds"][0]["amount"],
+        "1000000"
+    );
 
     // An attempt counts only if the list was in force before the transfer fell due.
     let list = write(directory.path(), "list.csv", "name\nOrlo Vantrek\n");

@@ -90,10 +90,17 @@ fn a_request_whose_hits_cannot_be_recorded_books_nothing() {
 }
 
 #[test]
-fn open_cases_count_as_state_and_hits_are_refused_without_one_once_it_is_full() {
+fn hits_beyond_the_memory_for_cases_wait_on_disk_and_survive_a_restart() {
     let mut environment = start();
     let client = &environment.admin.clone();
-    let percent = || client.get("/status")["memory"]["state_percent"].as_u64().unwrap();
+    let check_cases = || {
+        let percent = client.get("/status")["memory"]["state_percent"].as_u64().unwrap();
+        assert!(percent < 80, "{percent}");
+        assert!(client.get("/v1/aml/rules")["cases_on_disk"].as_u64().unwrap() > 0);
+        let newest = client.get("/v1/compliance/cases?limit=1")["cases"][0]["id"].take();
+        let case = client.get(&format!("/v1/compliance/cases/{}", newest.as_str().unwrap()));
+        assert_eq!(case["observations"][0]["transfer_ids"], json!(["60"]));
+    };
     for batch in 0..12 {
         let (status, response) = pay(client, 1 + 5 * batch..6 + 5 * batch, &metadata());
         assert_eq!(
@@ -102,13 +109,13 @@ fn open_cases_count_as_state_and_hits_are_refused_without_one_once_it_is_full() 
             "{response}"
         );
     }
-    assert!((80..=100).contains(&percent()), "{}", percent());
+    check_cases();
     assert!(take_peak_mib(client) <= LIMIT_MIB);
     environment.kill_and_restart();
     assert_eq!(
         pay(client, 100..101, &json!({})).1["results"][0]["result"],
         "created"
     );
-    assert!((80..=100).contains(&percent()), "{}", percent());
+    check_cases();
     assert!(take_peak_mib(client) <= LIMIT_MIB);
 }

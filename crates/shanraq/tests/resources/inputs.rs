@@ -85,7 +85,8 @@ impl Inputs {
         for _ in 0..2 {
             environment.administer("PUT", "/v1/payment-mapping", &json!({ "mapping": MAPPING }));
         }
-        environment.administer("PUT", "/v1/aml/rules", &json!({ "enabled": true }));
+        let monitoring = json!({ "enabled": true, "rules": { "exempt_accounts": [], "structuring": { "enabled": false } } });
+        environment.administer("PUT", "/v1/aml/rules", &monitoring);
         let post =
             |path: &str, body: Value| post_with_retry(std::slice::from_ref(&environment.admin), path, &body);
         let create = |kind: &str, ids: Range<u128>, item: fn(u128) -> Value| {

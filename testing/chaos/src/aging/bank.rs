@@ -118,7 +118,7 @@ impl Bank {
             json!({ "owner": { "ledger": 1, "every": "account" }, "daily_amount": u64::MAX.to_string() });
         environment.administer("PUT", "/v1/limits", &limit);
         let exempt: Vec<String> = (1..=BUSY_ACCOUNTS).map(|id| id.to_string()).collect();
-        let mut rules = json!({ "exempt_accounts": exempt });
+        let mut rules = json!({ "exempt_accounts": exempt, "structuring": { "enabled": false } });
         if !node_settings.is_empty() {
             // The monitor's memory shrinks with the other constants, so that it is full at both ages.
             rules["max_payments"] = json!(1_000);

@@ -33,7 +33,8 @@ pub fn run(minutes: u64, report: &mut Report) {
             DEFAULT.node_settings()
         )
     });
-    let monitoring = json!({ "enabled": true, "rules": { "max_payments": 1_000 } });
+    let rules = json!({ "max_payments": 1_000, "exempt_accounts": [], "structuring": { "enabled": false } });
+    let monitoring = json!({ "enabled": true, "rules": rules });
     bank.administer("PUT", "/v1/aml/rules", &monitoring);
     let node = restart(&mut bank);
     let load = bank.start_load(2);

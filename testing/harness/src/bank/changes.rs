@@ -29,8 +29,13 @@ impl Bank {
         self.admin.run_ok(&self.list_import(""));
         let field = format!("party{}", self.id_beside(1));
         self.change("PUT", "/v1/screening", &json!({ "fields": [field] }));
+        let rules = json!({ "exempt_accounts": [], "structuring": { "enabled": false } });
         for enabled in [true, false] {
-            self.change("PUT", "/v1/aml/rules", &json!({ "enabled": enabled }));
+            self.change(
+                "PUT",
+                "/v1/aml/rules",
+                &json!({ "enabled": enabled, "rules": rules }),
+            );
         }
     }
 

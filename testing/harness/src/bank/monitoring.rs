@@ -12,6 +12,7 @@ impl Bank {
     pub fn structure_deposits(&mut self) {
         let off = json!({ "enabled": false });
         let rules = json!({
+            "ledgers": [1],
             "exempt_accounts": self.own_accounts().map(|id| id.to_string()),
             "structuring": { "thresholds": [{ "ledger": 1, "amount": THRESHOLD.to_string() }] },
             "fan_in": off, "fan_out": off, "pass_through": off, "cycle": off,

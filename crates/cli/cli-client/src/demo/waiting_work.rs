@@ -19,6 +19,7 @@ const CASE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) fn upload_suspicious_file(client: &AdminClient) -> Result<()> {
     let off = json!({ "enabled": false });
     let rules = json!({
+        "ledgers": [978],
         "structuring": { "thresholds": [{ "ledger": 978, "amount": "1000000" }] },
         "fan_in": off, "fan_out": off, "pass_through": off, "cycle": off,
     });

@@ -23,7 +23,7 @@ fn freezes_limits_screening_monitoring_and_periods_hold_on_every_shard() {
         write("list.csv", "name\nOrlo Vantrek\n")
     ));
     node.run_ok(&format!(
-        "compliance aml enable --rules {}",
+        "compliance aml enable --structuring 1=off --rules {}",
         write("rules.toml", "[fan_out]\nmin_counterparties = 2\n")
     ));
     node.run_ok("compliance limit set --ledger 1 --every-user --daily-count 5");

@@ -1,4 +1,5 @@
-//! Checks that the commands and flags of the last release, and the routes and metrics of every release, still exist.
+//! Checks that the commands and flags of the last release, and the routes and metrics of every release, still exist
+//! or have an upgrade step.
 
 use super::{Release, items, text};
 use harness::binary::{CommandOutput, shanraq};
@@ -6,15 +7,18 @@ use harness::client::Client;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
+fn changes_since(version: &str) -> String {
+    let changelog =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../CHANGELOG.md")).unwrap();
+    let (changes, _) = changelog.split_once(&format!("\n## {version}\n")).unwrap();
+    changes.to_owned()
+}
+
 #[test]
 #[ignore = "slow: runs the binary"]
 fn every_command_and_flag_of_the_last_release_exists_or_has_an_upgrade_step() {
     let surface = Release("03a8c76f").read_json("surface.json");
-    let changelog =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../CHANGELOG.md")).unwrap();
-    let (changes, _) = changelog
-        .split_once(&format!("\n## {}\n", text(&surface["version"])))
-        .unwrap();
+    let changes = changes_since(text(&surface["version"]));
     for (command, flags) in surface["commands"].as_object().unwrap() {
         let help = CommandOutput::capture(shanraq().args(command.split_whitespace()).arg("--help"));
         assert_eq!(help.code, 0, "shanraq {command}: {}", help.stderr);
@@ -52,7 +56,9 @@ pub fn assert_routes_and_metrics_exist(release: Release, admin: &Client) {
 
 pub fn assert_metrics_exist(server: &Client, names: &Value) {
     let metrics = server.get_text("/metrics");
-    for name in items(names) {
-        assert!(metrics.contains(&format!("# TYPE {} ", text(name))), "{name}");
+    let changes = changes_since("0.5.0");
+    for name in items(names).iter().map(text) {
+        let has_step = changes.contains(&format!("`{name}` is gone"));
+        assert!(metrics.contains(&format!("# TYPE {name} ")) || has_step, "{name}");
     }
 }

@@ -64,7 +64,7 @@ pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
             Ticket,
             "0s",
             "max(shanraq_compliance_open_cases) >= 50000 or max(shanraq_open_reviews) >= 5000",
-            "The open compliance cases or the payments in review have reached half of their cap.",
+            "At least 50,000 compliance cases are open, or the payments in review have reached half of their cap.",
             "compliance",
         ),
         alert(
@@ -79,8 +79,8 @@ pub(super) fn alerts(topology: &Topology) -> Vec<Alert> {
             "TransactionMonitoringIsBehind",
             Ticket,
             "10m",
-            "max(shanraq_aml_lag_seconds) > 3600 or max(increase(shanraq_aml_dropped_alerts_total[1h])) > 0",
-            "Transaction monitoring is more than an hour behind the ledger, or cannot open any more cases.",
+            "max(shanraq_aml_lag_seconds) > 3600",
+            "Transaction monitoring is more than an hour behind the ledger.",
             "compliance",
         ),
         alert(

@@ -98,3 +98,31 @@ async fn an_officer_imports_a_list_reconciles_closes_the_period_and_clears_a_hit
     assert!(page.contains("&lt;i&gt;namesake"), "{page}");
     assert_eq!(pay("902").await["result"], "created");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn monitoring_is_turned_on_only_with_a_decision_for_each_currency() {
+    let console = Console::with_bank().await;
+    let (key, path) = (
+        &console.key_of("compliance_officer").await,
+        "/console/compliance-cases",
+    );
+    let mut form = vec![("enabled", "true")];
+    assert_eq!(console.post(key, path, &form).await.status, 422);
+
+    let status = console.rest("GET", "/v1/aml/rules", json!(null)).await;
+    let other_ledgers = status["undecided_ledgers"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|it| **it != 1);
+    let off: Vec<String> = other_ledgers.map(|it| format!("structuring_{it}_off")).collect();
+    form.extend(off.iter().map(|name| (name.as_str(), "true")));
+    form.push(("structuring_1", "10000.00"));
+    follow(&console, key, console.post(key, path, &form).await).await;
+    let status = console.rest("GET", "/v1/aml/rules", json!(null)).await;
+    assert_eq!(status["enabled"], true);
+    assert_eq!(
+        status["rules"]["structuring"]["thresholds"],
+        json!([{ "ledger": 1, "amount": "1000000" }])
+    );
+}

@@ -15,11 +15,12 @@ impl Controls {
     pub fn begin_under(&mut self, rules_version: u32) {
         if rules_version >= ledger::PARTIES_SINCE {
             self.compliance.treat_owners_as_customers();
-            // Holders and waiting payments have yet to be screened by the default fields, and holders by the country rules.
-            self.compliance.request_rescreen();
             self.revision += 1;
         }
         self.has_safe_defaults = rules_version >= FAIL_CLOSED_SINCE;
+        if self.has_safe_defaults {
+            self.compliance.lift_case_caps();
+        }
     }
 
     /// Whether a ledger without an approval rule needs approval, and authentication starts the audit trail.
@@ -36,7 +37,10 @@ impl Controls {
 
     pub(crate) fn adopt_defaults(&mut self, access: &Access, now: TimestampNs, in_use: &BTreeSet<u32>) {
         self.has_safe_defaults = true;
+        self.compliance.lift_case_caps();
         self.compliance.treat_owners_as_customers();
+        // Holders and waiting payments have yet to be screened by the default fields, and holders by the country rules.
+        self.compliance.request_rescreen();
         if let Some(rules) = self.approval.clone() {
             let lacks_rule = |it: &u32| *it != PROBE_LEDGER.0 && !rules.amounts.contains_key(it);
             self.unconfirmed_ledgers = Arc::new(in_use.iter().copied().filter(lacks_rule).collect());

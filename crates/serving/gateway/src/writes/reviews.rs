@@ -41,7 +41,7 @@ impl Writes {
     ) -> Result<(), AuthError> {
         let findings = waiting_findings(&self.node, findings);
         let findings = self.await_read(request.deadline, findings).await?;
-        if findings.is_empty() || !node::has_room_for_cases(self.node.controls().compliance(), &findings) {
+        if findings.is_empty() || !self.node.controls().compliance().has_room_for(&findings) {
             return Ok(());
         }
         if let Some(markers) = options.markers {

@@ -1,0 +1,175 @@
+//! Runs a live monitor over the bank's transfers as a node does, and scores its cases.
+
+use super::{Bank, DAY_S, MONTH_DAYS, Party, REPORTING_THRESHOLD, Transfer};
+use aml::{
+    Alert, CaseState, Customers, Decimal, Monitor, OutsideParties, Payment, Rule, Rules, StructuringRule,
+    Threshold,
+};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+const LEDGER: u32 = 978;
+const CASH: u128 = 1;
+const CLEARING: u128 = 2;
+const SECOND_NS: u64 = 1_000_000_000;
+const DAY_NS: u64 = DAY_S as u64 * SECOND_NS;
+/// An officer closes each case after this time, so an account that keeps matching gets new ones.
+const REVIEW_NS: u64 = 7 * DAY_NS;
+const NODE_MEMORY_BYTES: u64 = 4 << 30;
+
+impl Party {
+    /// The id of an account of this bank, or the hash of an outside account.
+    fn id(self) -> u128 {
+        let (kind, number) = match self {
+            Self::Cash => return CASH,
+            Self::Customer(number) => (1, number),
+            Self::Savings(number) => (2, number),
+            Self::OwnElsewhere(number) => (3, number),
+            Self::Outside(number) => (4, number),
+        };
+        (kind << 64) + number as u128
+    }
+
+    fn outside(self) -> Option<u128> {
+        matches!(self, Self::OwnElsewhere(_) | Self::Outside(_)).then(|| self.id())
+    }
+
+    fn account(self) -> u128 {
+        self.outside().map_or(self.id(), |_| CLEARING)
+    }
+
+    fn owner(self) -> Option<u128> {
+        match self {
+            Self::Customer(number) | Self::Savings(number) => Some((5 << 64) + number as u128),
+            _ => None,
+        }
+    }
+}
+
+impl Transfer {
+    fn observe(&self, id: usize, monitor: &mut Monitor) -> Vec<Alert> {
+        let payment = Payment {
+            id: id as u128,
+            payer: self.payer.account(),
+            payee: self.payee.account(),
+            ledger: LEDGER,
+            amount: self.cents.into(),
+            timestamp_ns: self.time_s * SECOND_NS,
+        };
+        let outside = OutsideParties {
+            payer: self.payer.outside(),
+            payee: self.payee.outside(),
+        };
+        let customers = Customers {
+            payer: self.payer.owner(),
+            payee: self.payee.owner(),
+        };
+        monitor.observe_for(payment, outside, customers)
+    }
+}
+
+/// The rules that a node stores if it is given only a threshold and the bank's own accounts.
+fn default_rules() -> Rules {
+    let threshold = Threshold {
+        ledger: LEDGER,
+        amount: Decimal(REPORTING_THRESHOLD as u128 * 100),
+    };
+    let rules = Rules {
+        exempt_accounts: Some(vec![Decimal(CASH), Decimal(CLEARING)]),
+        structuring: Some(StructuringRule {
+            thresholds: Some(vec![threshold]),
+            ..StructuringRule::default()
+        }),
+        ..Rules::default()
+    };
+    rules.sized_for(NODE_MEMORY_BYTES).with_defaults()
+}
+
+/// Tells the monitor about a stored case, as it stands at `now_ns`.
+fn learn_case(monitor: &mut Monitor, case: &Alert, now_ns: u64) {
+    let state = CaseState {
+        cited_until_ns: case.timestamp_ns,
+        closed_at_ns: Some(case.timestamp_ns + REVIEW_NS).filter(|&at_ns| at_ns <= now_ns),
+        ..CaseState::default()
+    };
+    let subject = case.customer.unwrap_or(case.account);
+    monitor.cases().set(case.rule, subject, state);
+}
+
+impl Bank {
+    /// Returns the alerts that opened a case. The node may restart at the start of a day.
+    pub fn monitor(&self, restart_day: Option<u64>) -> Vec<Alert> {
+        let mut cases = Vec::new();
+        let restart = restart_day.map(|day| self.first_since(day * DAY_NS));
+        let mut stored = 0;
+        for end in restart.into_iter().chain([self.transfers.len()]) {
+            self.run_node(stored, end, &mut cases);
+            stored = end;
+        }
+        cases
+    }
+
+    fn first_since(&self, time_ns: u64) -> usize {
+        self.transfers
+            .partition_point(|it| it.time_s * SECOND_NS < time_ns)
+    }
+
+    /// Starts a node whose history has `stored` transfers, and runs it until there are `end`.
+    fn run_node(&self, stored: usize, end: usize, cases: &mut Vec<Alert>) {
+        let rules = default_rules();
+        let newest_ns = self.transfers[..stored]
+            .last()
+            .map_or(0, |it| it.time_s * SECOND_NS);
+        let mut monitor = Monitor::new(&rules);
+        monitor.cases().vacancies = usize::MAX;
+        for case in cases.iter() {
+            learn_case(&mut monitor, case, newest_ns);
+        }
+        let is_open = |case: &&Alert| case.timestamp_ns + REVIEW_NS > newest_ns;
+        let mut open: VecDeque<Alert> = cases.iter().filter(is_open).cloned().collect();
+        for id in self.first_since(newest_ns.saturating_sub(rules.longest_window_ns()))..end {
+            let now_ns = self.transfers[id].time_s * SECOND_NS;
+            while let Some(case) = open.pop_front_if(|it| it.timestamp_ns + REVIEW_NS <= now_ns) {
+                learn_case(&mut monitor, &case, now_ns);
+            }
+            for case in self.transfers[id].observe(id, &mut monitor) {
+                open.push_back(case.clone());
+                cases.push(case);
+            }
+        }
+    }
+}
+
+pub struct Outcome {
+    /// The ordinary customers whom a new case flags in each month. A flagged outside party counts as a customer.
+    pub ordinary_by_month: Vec<usize>,
+    pub ordinary_by_rule: BTreeMap<Rule, usize>,
+    /// The patterns of which one case cites at least two payments.
+    pub found: BTreeSet<usize>,
+}
+
+impl Outcome {
+    pub fn of(bank: &Bank, cases: &[Alert]) -> Self {
+        let mut ordinary = vec![BTreeSet::<u128>::new(); bank.size.months];
+        let (mut ordinary_by_rule, mut found) = (BTreeMap::new(), BTreeSet::new());
+        for case in cases {
+            let cited = case.transfers.iter().map(|&id| &bank.transfers[id as usize]);
+            let mut planted: Vec<usize> = cited.filter_map(|it| it.pattern).collect();
+            planted.sort_unstable();
+            found.extend(planted.windows(2).filter(|it| it[0] == it[1]).map(|it| it[0]));
+
+            let members = planted.iter().flat_map(|&it| &bank.patterns[it].members);
+            let is_innocent = |id: &&u128| !members.clone().any(|it| it.id() == **id);
+            let innocent: Vec<&u128> = case.flagged_accounts().iter().filter(is_innocent).collect();
+            if !innocent.is_empty() {
+                *ordinary_by_rule.entry(case.rule).or_default() += 1;
+                let month = (case.timestamp_ns as f64 / DAY_NS as f64 / MONTH_DAYS) as usize;
+                ordinary[month].extend(innocent);
+            }
+        }
+        Self {
+            ordinary_by_month: ordinary.iter().map(BTreeSet::len).collect(),
+            ordinary_by_rule,
+            found,
+        }
+    }
+}

@@ -4,7 +4,6 @@
 //! `transactions.csv.gz` and `open/labels.csv.gz`, whose first columns are the account and 1 if it launders.
 
 use aml::{CsvOptions, Report, Rules, backtest_csv};
-use flate2::Crc;
 use flate2::read::MultiGzDecoder;
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -15,34 +14,16 @@ use std::path::{Path, PathBuf};
 type Labels = BTreeMap<String, bool>;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let directory = PathBuf::from(std::env::args_os().nth(1).ok_or("usage: measure DATA_DIR")?);
-    // In this sample, both the amounts and the repeated pairs reveal the label.
-    let options = CsvOptions {
-        ignore_amounts: true,
-        distinct_pairs: true,
-        ..CsvOptions::default()
-    };
-    let report = backtest_csv(
-        open(&directory.join("transactions.csv.gz"))?,
-        &Rules::default(),
-        &options,
-    )?;
-    println!("{:?}, repeated pairs: {}", report.counters, report.repeated_pairs);
-
-    let labels = read_labels(&directory.join("open/labels.csv.gz"))?;
-    let (tuning, held_out) = labels
-        .clone()
-        .into_iter()
-        .partition(|(name, _)| is_for_tuning(name));
-    print_table("All labels", &report, &labels);
-    print_table("Tuning part", &report, &tuning);
-    print_table("Held-out part", &report, &held_out);
+    let directory = PathBuf::from(std::env::args_os().nth(1).ok_or("usage: detection DATA_DIR")?);
     let report = backtest_csv(
         open(&directory.join("transactions.csv.gz"))?,
         &Rules::default(),
         &CsvOptions::default(),
     )?;
-    print_table("All labels, with amounts and repeated pairs", &report, &labels);
+    println!("{:?}", report.counters);
+
+    let labels = read_labels(&directory.join("open/labels.csv.gz"))?;
+    print_table(&report, &labels);
     Ok(())
 }
 
@@ -60,17 +41,10 @@ fn read_labels(path: &Path) -> Result<Labels, Box<dyn Error>> {
     Ok(labels)
 }
 
-/// The defaults were chosen on the accounts whose names have an even CRC-32.
-fn is_for_tuning(name: &str) -> bool {
-    let mut crc = Crc::new();
-    crc.update(name.as_bytes());
-    crc.sum().is_multiple_of(2)
-}
-
-fn print_table(title: &str, report: &Report, labels: &Labels) {
+fn print_table(report: &Report, labels: &Labels) {
     let laundering = labels.values().filter(|&&label| label).count();
     println!(
-        "\n{title}: {} accounts, of which {laundering} launder money\n",
+        "\n{} accounts, of which {laundering} launder money\n",
         labels.len()
     );
     println!("| Rule | Flagged | Precision | Recall | F1 |\n| --- | --- | --- | --- | --- |");

@@ -1,19 +1,22 @@
 //! Runs a monitor over past payments, and reports what it would have flagged.
 
 use crate::settings::Settings;
-use crate::{Alert, Counters, Customers, Monitor, OutsideParties, Payment, Rule, Rules};
+use crate::{Alert, Counters, Currency, Customers, Decimal, Monitor, OutsideParties, Payment, Rule, Rules};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// A report lists at most this many alerts. Its counts and flagged accounts cover all of them.
 const MAX_LISTED_ALERTS: usize = 100_000;
+/// The first of them also have the parties and amounts of their evidence.
+const MAX_DETAILED_ALERTS: usize = 5_000;
 
 /// Collects a monitor's alerts into a [`Report`].
 pub struct Backtest {
     monitor: Monitor,
     tallies: [Tally; Rule::ALL.len()],
-    alerts: Vec<Alert>,
+    /// Each with the payments that it cites.
+    alerts: Vec<(Alert, Vec<Payment>)>,
 }
 
 struct Tally {
@@ -38,6 +41,11 @@ impl Backtest {
         }
     }
 
+    /// See [`Monitor::set_currencies`].
+    pub fn set_currencies(&mut self, currencies: &BTreeMap<u32, Currency>) {
+        self.monitor.set_currencies(currencies);
+    }
+
     /// Pass each payment once, in time order.
     pub fn observe(&mut self, payment: Payment) {
         self.observe_for(payment, OutsideParties::default(), Customers::default());
@@ -45,12 +53,16 @@ impl Backtest {
 
     /// See [`Monitor::observe_for`].
     pub fn observe_for(&mut self, payment: Payment, outside: OutsideParties, customers: Customers) {
-        for alert in self.monitor.observe_for(payment, outside, customers) {
+        let alerts = self.monitor.observe_for(payment, outside, customers);
+        for (alert, mut cited) in alerts.into_iter().zip(self.monitor.take_cited()) {
             let tally = &mut self.tallies[alert.rule as usize];
             tally.alerts += 1;
             tally.flagged_accounts.extend(alert.flagged_accounts());
             if self.alerts.len() < MAX_LISTED_ALERTS {
-                self.alerts.push(alert);
+                if self.alerts.len() >= MAX_DETAILED_ALERTS {
+                    cited = Vec::new();
+                }
+                self.alerts.push((alert, cited));
             }
         }
     }
@@ -79,7 +91,15 @@ impl Backtest {
                 flagged_accounts: tally.flagged_accounts.into_iter().map(account_name).collect(),
             });
         }
-        let with_names = |alert: Alert| ReportedAlert {
+        let payment_with_names = |payment: Payment| ReportedPayment {
+            transfer: transfer_name(payment.id),
+            payer: account_name(payment.payer),
+            payee: account_name(payment.payee),
+            ledger: payment.ledger,
+            amount: Decimal(payment.amount),
+        };
+        let with_names = |(alert, cited): (Alert, Vec<Payment>)| ReportedAlert {
+            payments: cited.into_iter().map(payment_with_names).collect(),
             rule: alert.rule,
             account: account_name(alert.account),
             accounts: alert.accounts.into_iter().map(account_name).collect(),
@@ -140,11 +160,29 @@ pub struct ReportedAlert {
     pub accounts: Vec<String>,
     /// The evidence, oldest first. A CSV row without an id is named by its line, as in `line 7`.
     pub transfers: Vec<String>,
+    /// The parties and the amount of each of `transfers`. Only a report's first 5,000 alerts have them.
+    #[serde(default)]
+    pub payments: Vec<ReportedPayment>,
     /// The time of the payment that completed the pattern. It is a decimal string in JSON.
     #[serde(serialize_with = "as_string", deserialize_with = "from_string")]
     pub timestamp_ns: u64,
     /// One sentence for an investigator.
     pub summary: String,
+}
+
+/// A payment that an alert cites.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportedPayment {
+    /// One of [`ReportedAlert::transfers`].
+    pub transfer: String,
+    /// An account, or the hash of an outside party.
+    pub payer: String,
+    /// An account, or the hash of an outside party.
+    pub payee: String,
+    /// The ledger of both.
+    pub ledger: u32,
+    /// In the ledger's minor units.
+    pub amount: Decimal,
 }
 
 fn as_string<S: Serializer>(value: &u64, serializer: S) -> Result<S::Ok, S::Error> {
@@ -200,7 +238,15 @@ impl fmt::Display for ReportedAlert {
         writeln!(f, "{time}  {}  {}", self.rule, printable(&self.account))?;
         writeln!(f, "  {}", self.summary)?;
         writeln!(f, "  Accounts: {}", printable(&self.accounts.join(", ")))?;
-        write!(f, "  Transfers: {}", printable(&self.transfers.join(", ")))
+        write!(f, "  Transfers: {}", printable(&self.transfers.join(", ")))?;
+        self.payments.iter().try_for_each(|it| {
+            let [transfer, payer, payee] = [&it.transfer, &it.payer, &it.payee].map(|name| printable(name));
+            write!(
+                f,
+                "\n    {transfer}: {payer} paid {payee} {} minor units",
+                it.amount.0
+            )
+        })
     }
 }
 

@@ -5,9 +5,10 @@ mod values;
 
 use crate::backtest::printable;
 use crate::settings::DAY_S;
-use crate::{AmlError, Backtest, Decimal, Payment, Report, Rules, StructuringRule};
+use crate::{AmlError, Backtest, Currency, Decimal, Payment, Report, Rules, StructuringRule};
 use foldhash::{HashMap, HashSet};
 use header::Header;
+use std::collections::BTreeMap;
 use std::io::Read;
 use text_input::cells::{Convention, DateOrder, DecimalMark};
 use text_input::csv::Record;
@@ -21,7 +22,7 @@ const MAX_SCALE: u32 = 38;
 /// How to interpret a CSV file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CsvOptions {
-    /// Treats all amounts as equal, and switches off structuring and `min_amount`. The file then needs no
+    /// Treats all amounts as equal, and switches off structuring, `min_amount` and small totals. The file then needs no
     /// amount column. The default is false.
     pub ignore_amounts: bool,
     /// Keeps only the earliest payment from each payer to each payee in a ledger. The default is false.
@@ -74,6 +75,7 @@ fn backtest(reader: &mut dyn Read, rules: &Rules, options: &CsvOptions) -> Resul
     table.payments.sort_by_key(|payment| payment.timestamp_ns);
 
     let mut backtest = Backtest::new(&table.adapt(rules, options));
+    backtest.set_currencies(&table.currencies(rules, options));
     let mut pairs = HashSet::default();
     let mut repeated_pairs = 0;
     for &payment in &table.payments {
@@ -195,6 +197,18 @@ impl Table {
         index
     }
 
+    /// A file names no currency. A ledger without a structuring threshold is taken to be in one as valuable as the euro.
+    fn currencies(&self, rules: &Rules, options: &CsvOptions) -> BTreeMap<u32, Currency> {
+        let mut currencies = BTreeMap::new();
+        if let Some(euro) = Currency::new("EUR", options.scale).filter(|_| !options.ignore_amounts) {
+            currencies.extend(self.payments.iter().map(|it| (it.ledger, euro)));
+        }
+        for threshold in rules.structuring.iter().flat_map(|it| &it.thresholds).flatten() {
+            currencies.remove(&threshold.ledger);
+        }
+        currencies
+    }
+
     /// Translates the exempt accounts into indexes, and applies `ignore_amounts`.
     fn adapt(&self, rules: &Rules, options: &CsvOptions) -> Rules {
         let ids = rules.exempt_accounts.iter().flatten().map(|id| id.0.to_string());
@@ -204,6 +218,7 @@ impl Table {
         rules.exempt_accounts = Some(indexes.map(Decimal).collect());
         if options.ignore_amounts {
             rules.min_amount = None;
+            rules.small_totals = None;
             rules.sum = None;
             if let Some(cycle) = &mut rules.cycle {
                 cycle.min_amount = None;

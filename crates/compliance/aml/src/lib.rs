@@ -9,7 +9,8 @@
 //! # File map
 //!
 //! - The kinds of rule: `alert.rs`. Their parameters: `rules.rs`. Their defaults: `settings.rs`.
-//! - The checks: `monitor.rs`, `monitor/cycle.rs`, `monitor/pass_through.rs`.
+//! - The checks: `monitor.rs`, `monitor/patterns.rs`, `monitor/fan.rs`, `monitor/cycle.rs`, `monitor/pass_through.rs`.
+//! - What is ordinary: `currency.rs`, `monitor/past.rs`.
 //! - When a match opens a case: `monitor/cases.rs`. Backtests: `backtest.rs`, `csv_file.rs`.
 
 #![deny(missing_docs)]
@@ -17,14 +18,16 @@
 mod alert;
 mod backtest;
 mod csv_file;
+mod currency;
 mod error;
 mod monitor;
 mod rules;
 mod settings;
 
 pub use alert::{Alert, Customers, OutsideParties, Payment, Rule};
-pub use backtest::{Backtest, Report, ReportedAlert, RuleReport};
+pub use backtest::{Backtest, Report, ReportedAlert, ReportedPayment, RuleReport};
 pub use csv_file::{CsvOptions, backtest_csv};
+pub use currency::Currency;
 pub use error::AmlError;
 pub use monitor::{CaseState, Cases, Counters, Monitor};
 pub use rules::{CycleRule, Decimal, FanRule, PassThroughRule, Rules, StructuringRule, SumRule, Threshold};

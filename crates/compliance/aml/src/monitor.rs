@@ -5,18 +5,28 @@
 
 mod cases;
 mod cycle;
+mod fan;
 mod pass_through;
+mod past;
+mod patterns;
 mod rare;
 mod sum;
 mod window;
 
 pub use cases::{CaseState, Cases};
+pub(crate) use past::PAST_S;
 
 use crate::settings::{DAY_S, SECOND_NS, Settings};
-use crate::{Alert, Customers, OutsideParties, Payment, Rule, Rules};
-use cycle::{CycleFinder, Truncated};
+use crate::{Alert, Currency, Customers, OutsideParties, Payment, Rule, Rules};
+use cycle::CycleFinder;
 use serde::{Deserialize, Serialize};
-use window::{Direction, Entry, Link, Sequence, Slot, Window, sides};
+use std::collections::BTreeMap;
+use window::{Direction, Entry, Sequence, Slot, Window, sides};
+
+/// A resumed monitor reports what adaptive rules find in this much of the stored history.
+const REPORTED_HISTORY_NS: u64 = 14 * DAY_S as u64 * SECOND_NS;
+/// A resumed monitor starts this much earlier than its other rules need, because its predecessor may have lagged.
+const REPLAY_MARGIN_NS: u64 = 3_600 * SECOND_NS;
 
 /// What a monitor has seen and what it had to leave out. Every counter only grows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,16 +51,27 @@ pub struct Counters {
 pub struct Monitor {
     settings: Settings,
     window: Window,
+    /// The result of [`Settings::longest_window_ns`].
+    retention_ns: u64,
+    currencies: BTreeMap<u32, Currency>,
     /// The first payment in each rule's window.
     starts: [Sequence; Rule::ALL.len()],
     /// The first payment within the pass-through rule's delay.
     delay_start: Sequence,
+    /// The first payment within [`past::PERIOD_NS`].
+    period_start: Sequence,
     now_ns: u64,
+    /// The time of the first retained payment ever.
+    began_ns: Option<u64>,
+    /// Before this time, adaptive rules only learn the accounts' past.
+    warm_from_ns: u64,
     cycle_finder: CycleFinder,
     counters: Counters,
     cases: Option<Cases>,
     /// The payments of the current match, oldest first.
     evidence: Vec<Sequence>,
+    /// The evidence of each alert that the latest payment raised. A live monitor keeps none.
+    cited: Vec<Vec<Payment>>,
 }
 
 impl Monitor {
@@ -58,17 +79,58 @@ impl Monitor {
     /// with the nearest valid value.
     #[must_use]
     pub fn new(rules: &Rules) -> Self {
+        let settings = Settings::resolve(rules).0;
         Self {
-            settings: Settings::resolve(rules).0,
+            retention_ns: settings.longest_window_ns(),
+            settings,
+            currencies: BTreeMap::new(),
             window: Window::new(),
             starts: [0; Rule::ALL.len()],
             delay_start: 0,
+            period_start: 0,
             now_ns: 0,
+            began_ns: None,
+            warm_from_ns: 0,
             cycle_finder: CycleFinder::default(),
             counters: Counters::default(),
             cases: None,
             evidence: Vec::new(),
+            cited: Vec::new(),
         }
+    }
+
+    /// Creates a monitor for a history whose newest payment has the time `newest_ns`. Returns it with the time from which
+    /// it needs that history.
+    ///
+    /// At the start of a replay every account looks new, so adaptive rules report nothing until they know its past.
+    #[must_use]
+    pub fn resume(rules: &Rules, newest_ns: u64) -> (Self, u64) {
+        let mut monitor = Self::new(rules);
+        monitor.warm_from_ns = newest_ns.saturating_sub(REPORTED_HISTORY_NS);
+        let needs_ns = Rule::ALL.into_iter().filter_map(|rule| {
+            let settings = &monitor.settings;
+            let history_ns = settings.history_ns(rule)?;
+            Some(match rule {
+                _ if !settings.is_adaptive(rule) => history_ns + REPLAY_MARGIN_NS,
+                // No payment of a replay's first month is known to be regular.
+                Rule::FanIn | Rule::FanOut => {
+                    history_ns.max(settings.window_ns(rule)? + patterns::FIRST_MONTH_NS) + REPORTED_HISTORY_NS
+                }
+                _ => history_ns + REPORTED_HISTORY_NS,
+            })
+        });
+        let replay_from_ns = newest_ns.saturating_sub(needs_ns.max().unwrap_or(0));
+        (monitor, replay_from_ns)
+    }
+
+    /// States the currency of each ledger that has a known one. It decides which totals are small.
+    pub fn set_currencies(&mut self, currencies: &BTreeMap<u32, Currency>) {
+        self.currencies.clone_from(currencies);
+    }
+
+    /// The payments that each alert of the latest payment cites. An outside party replaces the account that stands for it.
+    pub(crate) fn take_cited(&mut self) -> Vec<Vec<Payment>> {
+        std::mem::take(&mut self.cited)
     }
 
     /// Returns the alerts that the payment completes, in the order of [`Rule::ALL`].
@@ -97,6 +159,7 @@ impl Monitor {
         customers: Customers,
     ) -> Vec<Alert> {
         let mut alerts = Vec::new();
+        self.cited.clear();
         self.counters.payments += 1;
         self.counters.out_of_order += u64::from(payment.timestamp_ns < self.now_ns);
         self.now_ns = self.now_ns.max(payment.timestamp_ns);
@@ -115,26 +178,12 @@ impl Monitor {
         let sequence = self.retain(&payment, outside, customers);
         let entry = self.window.entry(sequence);
         let (payer, payee) = (entry.payer, entry.payee);
-        let is_exempt = |slot| self.window.account(slot).is_exempt;
-        let (is_payer_monitored, is_payee_monitored) = (!is_exempt(payer), !is_exempt(payee));
         if let Some(threshold) = self.nearby_threshold(&payment) {
             for (slot, direction, _) in sides(payer, payee) {
                 alerts.extend(self.check_structuring(slot, direction, sequence, threshold));
             }
         }
-        if is_payer_monitored && is_payee_monitored {
-            for (slot, direction, counterparty) in sides(payer, payee).into_iter().rev() {
-                alerts.extend(self.check_fan(slot, direction, counterparty, sequence));
-            }
-        }
-        if self.window.account(payer).is_customer() && self.settings.pass_through.enabled {
-            alerts.extend(self.check_pass_through(payer, sequence));
-        }
-        let cycle = &self.settings.cycle;
-        let may_close_cycle = cycle.enabled && cycle.min_amount.is_none_or(|min| payment.amount >= min.0);
-        if is_payer_monitored && is_payee_monitored && may_close_cycle {
-            alerts.extend(self.check_cycle(payee, sequence));
-        }
+        self.check_patterns(sequence, &mut alerts);
         if self.settings.sum.enabled {
             for (slot, direction, _) in sides(payer, payee) {
                 alerts.extend(self.check_sum(slot, direction, sequence, &payment));
@@ -182,9 +231,10 @@ impl Monitor {
 
     /// Adds the payment to the window, and moves the start of every rule's window.
     fn retain(&mut self, payment: &Payment, outside: OutsideParties, customers: Customers) -> Sequence {
+        self.began_ns.get_or_insert(payment.timestamp_ns);
         let (settings, window) = (&self.settings, &mut self.window);
         let cutoff_ns = |window_ns| payment.timestamp_ns.saturating_sub(window_ns);
-        let oldest_ns = cutoff_ns(settings.longest_window_ns());
+        let oldest_ns = cutoff_ns(self.retention_ns);
         while window
             .oldest()
             .is_some_and(|entry| entry.timestamp_ns < oldest_ns)
@@ -199,6 +249,7 @@ impl Monitor {
         }
         let delay_ns = u64::from(settings.pass_through.max_delay_s) * SECOND_NS;
         self.delay_start = window.advance(self.delay_start, cutoff_ns(delay_ns));
+        self.period_start = window.advance(self.period_start, cutoff_ns(past::PERIOD_NS));
         self.enforce_caps(sequence)
     }
 
@@ -214,7 +265,11 @@ impl Monitor {
         {
             let before = self.window.payment_count();
             let renumbering = self.window.evict(&self.settings, &self.starts);
-            for sequence in self.starts.iter_mut().chain([&mut self.delay_start, &mut newest]) {
+            for sequence in
+                self.starts
+                    .iter_mut()
+                    .chain([&mut self.delay_start, &mut self.period_start, &mut newest])
+            {
                 renumbering.apply(sequence);
             }
             self.cycle_finder = CycleFinder::default();
@@ -230,6 +285,9 @@ impl Monitor {
         let is_due = rule == Rule::Cycle || !account.is_reported(rule, self.starts[rule as usize]);
         if is_due {
             account.reported.make_mut()[rule as usize] = *self.evidence.last()?;
+        }
+        if self.now_ns < self.warm_from_ns && self.settings.is_adaptive(rule) {
+            return None;
         }
         let is_admitted = match &mut self.cases {
             Some(cases) => cases.admit(&self.window, rule, subject, first, &self.evidence),
@@ -307,102 +365,8 @@ impl Monitor {
         Some(self.raise(Rule::Structuring, slot, summary))
     }
 
-    fn check_fan(
-        &mut self,
-        slot: Slot,
-        direction: Direction,
-        counterparty: Slot,
-        sequence: Sequence,
-    ) -> Option<Alert> {
-        let (name, rule, verb) = match direction {
-            Direction::Incoming => (Rule::FanIn, self.settings.fan_in, "was paid by"),
-            Direction::Outgoing => (Rule::FanOut, self.settings.fan_out, "paid"),
-        };
-        if !rule.enabled {
-            return None;
-        }
-        let start = self.starts[name as usize];
-        let account = self.window.account_mut(slot);
-        let latest = &mut account.flow_mut(direction).counterparties;
-        latest.retain(|link| link.counterparty != counterparty && link.sequence >= start);
-        let link = Link {
-            sequence,
-            counterparty,
-            is_counterparty_exempt: false,
-        };
-        push_bounded(latest, link, rule.min_counterparties);
-        if latest.len() < rule.min_counterparties as usize {
-            return None;
-        }
-        self.evidence.clear();
-        self.evidence.extend(latest.iter().map(|link| link.sequence));
-        self.admit(name, slot, self.evidence[0])?;
-        let summary = format!(
-            "The account {verb} {} different accounts within {}.",
-            rule.min_counterparties,
-            duration_text(rule.window_s),
-        );
-        Some(self.raise(name, slot, summary))
-    }
-
-    fn check_pass_through(&mut self, payer: Slot, sequence: Sequence) -> Option<Alert> {
-        let (rule, start) = (
-            &self.settings.pass_through,
-            self.starts[Rule::PassThrough as usize],
-        );
-        let is_truncated = pass_through::forward(&mut self.window, rule, payer, sequence, self.delay_start);
-        self.counters.truncated_searches += u64::from(is_truncated);
-        let account = self.window.account(payer);
-        let completed = &account.forwarding.completed;
-        if completed.len() < rule.min_payments as usize
-            || completed[0][0] < start
-            || completed[completed.len() - 1][1] != sequence
-        {
-            return None;
-        }
-        completed.as_flattened().clone_into(&mut self.evidence);
-        self.evidence.sort_unstable();
-        self.evidence.dedup();
-        self.admit(Rule::PassThrough, payer, self.evidence[0])?;
-        let rule = &self.settings.pass_through;
-        let summary = format!(
-            "The account forwarded {} within {}, at most {} after arrival.",
-            counted(rule.min_payments, "incoming payment"),
-            duration_text(rule.window_s),
-            duration_text(rule.max_delay_s),
-        );
-        Some(self.raise(Rule::PassThrough, payer, summary))
-    }
-
-    fn check_cycle(&mut self, origin: Slot, sequence: Sequence) -> Option<Alert> {
-        let (rule, start) = (&self.settings.cycle, self.starts[Rule::Cycle as usize]);
-        let evidence = match self.cycle_finder.find(&self.window, rule, sequence, start) {
-            Ok(evidence) => evidence?,
-            Err(Truncated) => {
-                self.counters.truncated_searches += 1;
-                return None;
-            }
-        };
-        for &hop in &evidence {
-            let member = self.window.entry(hop).payer;
-            let reported = &mut self.window.account_mut(member).reported.make_mut()[Rule::Cycle as usize];
-            *reported = hop.max(*reported);
-        }
-        self.window.account_mut(origin).has_cycle_case = self.cases.is_some();
-        self.evidence.clear();
-        self.evidence.extend(evidence.iter().rev());
-        self.admit(Rule::Cycle, origin, self.evidence[0])?;
-        let rule = &self.settings.cycle;
-        let summary = format!(
-            "Money returned to the account through {} within {}.",
-            counted(evidence.len() as u32 - 1, "other account"),
-            duration_text(rule.window_s),
-        );
-        Some(self.raise(Rule::Cycle, origin, summary))
-    }
-
     /// Builds the alert for the match in `self.evidence`.
-    fn raise(&self, rule: Rule, subject: Slot, summary: String) -> Alert {
+    fn raise(&mut self, rule: Rule, subject: Slot, summary: String) -> Alert {
         let entries = self.evidence.iter().map(|&sequence| self.window.entry(sequence));
         let sides = entries.clone().flat_map(Entry::sides);
         let own_sides = sides.clone().filter(|(slot, _)| *slot == subject);
@@ -413,6 +377,20 @@ impl Monitor {
             }
         }
         let subject = self.window.account(subject);
+        let cited = entries.clone().map(|entry| {
+            let [(_, payer), (_, payee)] = entry.sides();
+            Payment {
+                id: entry.id,
+                payer,
+                payee,
+                ledger: subject.ledger,
+                amount: entry.amount,
+                timestamp_ns: entry.timestamp_ns,
+            }
+        });
+        if self.cases.is_none() {
+            self.cited.push(cited.collect());
+        }
         Alert {
             rule,
             account: if subject.is_owner { accounts[0] } else { subject.id },
@@ -449,7 +427,7 @@ fn push_bounded<T>(items: &mut Vec<T>, item: T, limit: u32) {
     if items.len() >= limit as usize {
         items.remove(0);
     }
-    // Most outside parties have a single payment.
+    // Most lists never get a second item.
     if items.capacity() == 0 {
         items.reserve_exact(1);
     }

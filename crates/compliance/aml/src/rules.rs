@@ -58,6 +58,10 @@ pub struct Rules {
     /// Payments below this amount, in minor units, are ignored. The default is 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_amount: Option<Decimal>,
+    /// For each ledger, the total in minor units below which adaptive rules raise no alert. The default is worth about
+    /// 2,000 euros in the ledger's currency, or else a fifth of its structuring threshold.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub small_totals: Option<Vec<Threshold>>,
     /// The most payments to keep in memory. Busy accounts lose theirs first. The default grows with the node's memory from 1,000,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_payments: Option<u32>,
@@ -110,18 +114,18 @@ pub struct StructuringRule {
     /// The reporting threshold of each ledger. The rule ignores other ledgers. The default is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub thresholds: Option<Vec<Threshold>>,
-    /// How far under the threshold a payment may be and still count. The default is 10.
+    /// How far under the threshold a payment may be and still count. The default is 20.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub margin_percent: Option<u32>,
     /// How many such payments in one direction raise an alert. The default is 3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_payments: Option<u32>,
-    /// In seconds. The default is 7 days.
+    /// In seconds. The default is 14 days.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub window_s: Option<u32>,
 }
 
-/// The amount from which a payment in one ledger must be reported.
+/// An amount that applies to one ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "StructuringThreshold")]
@@ -139,10 +143,11 @@ pub struct FanRule {
     /// The default is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// How many different payers or payees raise an alert. The default is 10.
+    /// This many different payers or payees always raise an alert. If it is omitted, the rule is adaptive: it weighs their
+    /// number and total against the ledger's small total and the account's past.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_counterparties: Option<u32>,
-    /// In seconds. The default is 14 days.
+    /// In seconds. The default is 60 days for fan-in, and 30 days for fan-out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub window_s: Option<u32>,
 }
@@ -154,17 +159,18 @@ pub struct PassThroughRule {
     /// The default is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// How soon money must leave after it arrived, in seconds. The default is 1 day.
+    /// How soon money must leave after it arrived, in seconds. The default is 2 days.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_delay_s: Option<u32>,
     /// The share of an incoming payment that must leave, and the share of an outgoing payment that must have
     /// just arrived. The default is 90.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub match_percent: Option<u32>,
-    /// How many forwarded incoming payments raise an alert. The default is 3.
+    /// This many forwarded incoming payments always raise an alert. If it is omitted, the rule is adaptive: it needs 3,
+    /// and weighs their total against the ledger's small total and the account's past.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_payments: Option<u32>,
-    /// In seconds. The default is 7 days.
+    /// In seconds. The default is 21 days.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub window_s: Option<u32>,
 }
@@ -176,13 +182,14 @@ pub struct CycleRule {
     /// The default is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// A smaller payment, in minor units, closes no cycle. The default is no minimum.
+    /// A cycle that a payment of this many minor units closes always raises an alert, and no other does. If it is omitted,
+    /// the rule is adaptive: it weighs what went round against the ledger's small total and the account's past.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_amount: Option<Decimal>,
     /// The fewest accounts in a cycle. The default is 2, which is a payment and its return.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_length: Option<u32>,
-    /// The most accounts in a cycle. The default is 3.
+    /// The most accounts in a cycle. The default is 5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_length: Option<u32>,
     /// Each payment is compared with the one that closes the cycle, and the smaller must be at least this
@@ -206,14 +213,14 @@ impl Rules {
         Settings::resolve(self).1.map_or(Ok(()), Err)
     }
 
-    /// Returns the rules as a monitor applies them, with every default filled in.
+    /// Returns the rules as a monitor applies them, with every default filled in. An adaptive rule stays adaptive.
     #[must_use]
     pub fn with_defaults(&self) -> Self {
         Settings::resolve(self).0.to_rules()
     }
 
-    /// The longest window of an enabled rule, or 0 if every rule is off. A monitor forgets older payments, so
-    /// a new monitor needs this much history to detect the patterns that are in progress.
+    /// How long a monitor keeps a payment: the longest window of an enabled rule, and at least 90 days if one is adaptive.
+    /// It is 0 if every rule is off.
     #[must_use]
     pub fn longest_window_ns(&self) -> u64 {
         Settings::resolve(self).0.longest_window_ns()

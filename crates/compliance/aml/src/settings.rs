@@ -1,5 +1,6 @@
 //! The rules with every default applied. This is the one place that holds the defaults and ranges.
 
+use crate::monitor::PAST_S;
 use crate::{
     AmlError, CycleRule, Decimal, FanRule, PassThroughRule, Rule, Rules, StructuringRule, SumRule, Threshold,
 };
@@ -24,6 +25,7 @@ pub(crate) struct Settings {
     pub ledgers: BTreeSet<u32>,
     pub exempt_accounts: BTreeSet<u128>,
     pub min_amount: u128,
+    pub small_totals: BTreeMap<u32, u128>,
     pub max_payments: u32,
     pub max_accounts: u32,
     pub structuring: Structuring,
@@ -53,7 +55,8 @@ pub(crate) struct Structuring {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Fan {
     pub enabled: bool,
-    pub min_counterparties: u32,
+    /// `None` if the rule is adaptive.
+    pub min_counterparties: Option<u32>,
     pub window_s: u32,
 }
 
@@ -62,13 +65,15 @@ pub(crate) struct PassThrough {
     pub enabled: bool,
     pub max_delay_s: u32,
     pub match_percent: u32,
-    pub min_payments: u32,
+    /// `None` if the rule is adaptive.
+    pub min_payments: Option<u32>,
     pub window_s: u32,
 }
 
 #[derive(Debug)]
 pub(crate) struct Cycle {
     pub enabled: bool,
+    /// `None` if the rule is adaptive.
     pub min_amount: Option<Decimal>,
     pub min_length: u32,
     pub max_length: u32,
@@ -86,6 +91,7 @@ impl Settings {
         let settings = Self {
             exempt_accounts: rules.exempt_accounts.iter().flatten().map(|id| id.0).collect(),
             min_amount: resolver.positive("min_amount", rules.min_amount.map_or(1, |amount| amount.0)),
+            small_totals: resolver.amounts("small_totals", rules.small_totals.as_deref(), &ledgers),
             max_payments: resolver.number(
                 "max_payments",
                 rules.max_payments,
@@ -126,15 +132,32 @@ impl Settings {
         enabled.then_some(u64::from(window_s) * SECOND_NS)
     }
 
+    /// Whether the rule judges a pattern by the ledger's small total and the account's past.
+    pub fn is_adaptive(&self, rule: Rule) -> bool {
+        match rule {
+            Rule::Structuring | Rule::Sum => false,
+            Rule::FanIn => self.fan_in.min_counterparties.is_none(),
+            Rule::FanOut => self.fan_out.min_counterparties.is_none(),
+            Rule::PassThrough => self.pass_through.min_payments.is_none(),
+            Rule::Cycle => self.cycle.min_amount.is_none(),
+        }
+    }
+
+    /// How much history an enabled rule needs for one decision.
+    pub fn history_ns(&self, rule: Rule) -> Option<u64> {
+        let past_s = if self.is_adaptive(rule) { PAST_S } else { 0 };
+        Some(self.window_ns(rule)?.max(u64::from(past_s) * SECOND_NS))
+    }
+
     pub fn longest_window_ns(&self) -> u64 {
-        let windows = Rule::ALL.into_iter().filter_map(|rule| self.window_ns(rule));
+        let windows = Rule::ALL.into_iter().filter_map(|rule| self.history_ns(rule));
         windows.max().unwrap_or(0)
     }
 
     pub fn to_rules(&self) -> Rules {
         let fan = |fan: &Fan| FanRule {
             enabled: Some(fan.enabled),
-            min_counterparties: Some(fan.min_counterparties),
+            min_counterparties: fan.min_counterparties,
             window_s: Some(fan.window_s),
         };
         let threshold = |(&ledger, &amount)| Threshold {
@@ -145,6 +168,9 @@ impl Settings {
             ledgers: Some(self.ledgers.iter().copied().collect()),
             exempt_accounts: Some(self.exempt_accounts.iter().copied().map(Decimal).collect()),
             min_amount: Some(Decimal(self.min_amount)),
+            // Earlier releases refuse unknown fields, so an unused one is omitted.
+            small_totals: (!self.small_totals.is_empty())
+                .then(|| self.small_totals.iter().map(threshold).collect()),
             max_payments: Some(self.max_payments),
             max_accounts: Some(self.max_accounts),
             structuring: Some(StructuringRule {
@@ -160,10 +186,9 @@ impl Settings {
                 enabled: Some(self.pass_through.enabled),
                 max_delay_s: Some(self.pass_through.max_delay_s),
                 match_percent: Some(self.pass_through.match_percent),
-                min_payments: Some(self.pass_through.min_payments),
+                min_payments: self.pass_through.min_payments,
                 window_s: Some(self.pass_through.window_s),
             }),
-            // Earlier releases refuse unknown fields, so an unused rule is omitted.
             sum: (!self.sum.thresholds.is_empty()).then(|| SumRule {
                 enabled: Some(self.sum.enabled),
                 thresholds: Some(self.sum.thresholds.iter().map(threshold).collect()),
@@ -212,13 +237,26 @@ impl Resolver {
         amount.max(1)
     }
 
+    fn count(&mut self, field: &str, value: Option<u32>, range: RangeInclusive<u32>) -> Option<u32> {
+        value.map(|count| self.number(field, value, count, range))
+    }
+
     fn thresholds(&mut self, given: Option<&[Threshold]>, ledgers: &BTreeSet<u32>) -> BTreeMap<u32, u128> {
+        self.amounts("thresholds", given, ledgers)
+    }
+
+    fn amounts(
+        &mut self,
+        list: &str,
+        given: Option<&[Threshold]>,
+        ledgers: &BTreeSet<u32>,
+    ) -> BTreeMap<u32, u128> {
         let mut thresholds = BTreeMap::new();
         for (index, threshold) in given.into_iter().flatten().enumerate() {
-            let amount = self.positive(&format!("thresholds[{index}].amount"), threshold.amount.0);
-            let field = format!("thresholds[{index}].ledger");
+            let amount = self.positive(&format!("{list}[{index}].amount"), threshold.amount.0);
+            let field = format!("{list}[{index}].ledger");
             if thresholds.insert(threshold.ledger, amount).is_some() {
-                self.reject(&field, "must differ from the ledgers of the other thresholds");
+                self.reject(&field, "must differ from the ledgers of the other entries");
             }
             if !ledgers.is_empty() && !ledgers.contains(&threshold.ledger) {
                 self.reject(&field, "must be one of the monitored ledgers");
@@ -254,29 +292,31 @@ impl Resolver {
         Structuring {
             enabled: rule.enabled != Some(false) && !thresholds.is_empty(),
             thresholds,
-            margin_percent: self.number("margin_percent", rule.margin_percent, 10, 1..=99),
+            margin_percent: self.number("margin_percent", rule.margin_percent, 20, 1..=99),
             min_payments: self.number("min_payments", rule.min_payments, 3, COUNT_RANGE),
-            window_s: self.number("window_s", rule.window_s, 7 * DAY_S, WINDOW_RANGE_S),
+            window_s: self.number("window_s", rule.window_s, 14 * DAY_S, WINDOW_RANGE_S),
         }
     }
 
     fn fan(&mut self, name: Rule, rule: FanRule) -> Fan {
         self.rule = Some(name);
+        // People pay many more parties than they are paid by.
+        let window_days = if name == Rule::FanIn { 60 } else { 30 };
         Fan {
             enabled: rule.enabled.unwrap_or(true),
-            min_counterparties: self.number("min_counterparties", rule.min_counterparties, 10, COUNT_RANGE),
-            window_s: self.number("window_s", rule.window_s, 14 * DAY_S, WINDOW_RANGE_S),
+            min_counterparties: self.count("min_counterparties", rule.min_counterparties, COUNT_RANGE),
+            window_s: self.number("window_s", rule.window_s, window_days * DAY_S, WINDOW_RANGE_S),
         }
     }
 
     fn pass_through(&mut self, rule: PassThroughRule) -> PassThrough {
         self.rule = Some(Rule::PassThrough);
-        let window_s = self.number("window_s", rule.window_s, 7 * DAY_S, WINDOW_RANGE_S);
+        let window_s = self.number("window_s", rule.window_s, 21 * DAY_S, WINDOW_RANGE_S);
         PassThrough {
             enabled: rule.enabled.unwrap_or(true),
-            max_delay_s: self.number("max_delay_s", rule.max_delay_s, DAY_S, 1..=window_s),
+            max_delay_s: self.number("max_delay_s", rule.max_delay_s, 2 * DAY_S, 1..=window_s),
             match_percent: self.number("match_percent", rule.match_percent, 90, 1..=100),
-            min_payments: self.number("min_payments", rule.min_payments, 3, 1..=*COUNT_RANGE.end()),
+            min_payments: self.count("min_payments", rule.min_payments, 1..=*COUNT_RANGE.end()),
             window_s,
         }
     }
@@ -288,7 +328,7 @@ impl Resolver {
             enabled: rule.enabled.unwrap_or(true),
             min_amount: rule.min_amount,
             min_length,
-            max_length: self.number("max_length", rule.max_length, 3, min_length..=MAX_CYCLE_LENGTH),
+            max_length: self.number("max_length", rule.max_length, 5, min_length..=MAX_CYCLE_LENGTH),
             match_percent: self.number("match_percent", rule.match_percent, 80, 0..=100),
             max_search_steps: self.number("max_search_steps", rule.max_search_steps, 500, 10..=100_000),
             window_s: self.number("window_s", rule.window_s, 90 * DAY_S, WINDOW_RANGE_S),

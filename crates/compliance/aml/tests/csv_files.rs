@@ -8,8 +8,13 @@ use std::io::Write;
 const HEADER: &str = "payer,payee,amount,time\n";
 const SAMPLE: &str = "payer,payee,amount,time\nZoë,Әлия,100.50,2026-01-30\nӘлия,Zoë,99,2026-01-31\n";
 
+/// Reports a round trip of any amount.
+fn any_cycle() -> Rules {
+    rules(r#"{"cycle":{"min_amount":"1"}}"#)
+}
+
 fn read(bytes: impl AsRef<[u8]>) -> Result<Report, AmlError> {
-    backtest_csv(bytes.as_ref(), &Rules::default(), &CsvOptions::default())
+    backtest_csv(bytes.as_ref(), &any_cycle(), &CsvOptions::default())
 }
 
 fn gzip(text: &str) -> Vec<u8> {
@@ -20,6 +25,16 @@ fn gzip(text: &str) -> Vec<u8> {
 
 fn utf16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(to_bytes).collect()
+}
+
+#[test]
+fn a_file_is_in_a_currency_like_the_euro_unless_a_threshold_says_otherwise() {
+    let threshold = r#"{"structuring":{"thresholds":[{"ledger":1,"amount":"500000000"}]}}"#;
+    for (json, amount, count) in [("{}", 500, 0), ("{}", 5_000, 1), (threshold, 5_000, 0)] {
+        let text = format!("{HEADER}a,b,{amount},1\nb,a,{amount},2\n");
+        let report = backtest_csv(text.as_bytes(), &rules(json), &CsvOptions::default()).unwrap();
+        assert_eq!(report.alerts.len(), count, "{json} {amount}");
+    }
 }
 
 #[test]
@@ -159,10 +174,10 @@ fn windows_1252_gives_the_same_report_as_utf8() {
         encoding: "windows-1252".parse().ok(),
         ..CsvOptions::default()
     };
-    let report = backtest_csv(&bytes[..], &Rules::default(), &options).unwrap();
+    let report = backtest_csv(&bytes[..], &any_cycle(), &options).unwrap();
     assert_eq!(
         report,
-        backtest_csv(text.as_bytes(), &Rules::default(), &CsvOptions::default()).unwrap()
+        backtest_csv(text.as_bytes(), &any_cycle(), &CsvOptions::default()).unwrap()
     );
     assert!(report.flagged_accounts.contains(&"José".to_owned()));
 }
@@ -213,7 +228,7 @@ fn exemptions_match_account_names() {
     };
     let report = backtest_csv(
         text.as_bytes(),
-        &rules(r#"{"exempt_accounts":["7","4"]}"#),
+        &rules(r#"{"exempt_accounts":["7","4"],"cycle":{"min_amount":"1"}}"#),
         &options,
     );
     assert_eq!(report.unwrap().flagged_accounts, ["d", "e"]);

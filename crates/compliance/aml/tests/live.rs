@@ -64,7 +64,7 @@ impl Bank {
 fn outside_parties_count_in_fans_and_are_never_listed_as_accounts() {
     let mut bank = Bank::new(STRUCTURING);
     let alerts: Vec<_> = (100..140)
-        .flat_map(|it| bank.pay_outside(1, CLEARING, 5, Some(it)))
+        .flat_map(|it| bank.pay_outside(1, CLEARING, 500, Some(it)))
         .collect();
     assert!(matches!(&alerts[..], [it] if it.rule == Rule::FanOut && it.accounts == [1]));
     let alerts: Vec<_> = (20..60)
@@ -95,7 +95,7 @@ fn structuring_and_sums_outlast_traffic_among_any_number_of_accounts() {
 
 #[test]
 fn busy_accounts_displace_only_their_own_payments() {
-    let mut bank = Bank::new(r#""max_payments":400"#);
+    let mut bank = Bank::new(r#""max_payments":400,"fan_out":{"min_counterparties":10}"#);
     for payee in 20..29 {
         bank.pay(1, payee, 50);
     }

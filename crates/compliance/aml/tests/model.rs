@@ -9,11 +9,11 @@ const EXEMPT: u128 = 0;
 const DELAY_S: u64 = 8;
 const RULES: &str = r#"{
     "exempt_accounts": ["0"],
-    "structuring": {"thresholds": [{"ledger": 1, "amount": "100"}], "window_s": 30},
+    "structuring": {"thresholds": [{"ledger": 1, "amount": "100"}], "margin_percent": 10, "window_s": 30},
     "fan_in": {"min_counterparties": 3, "window_s": 20},
     "fan_out": {"min_counterparties": 4, "window_s": 40},
     "pass_through": {"max_delay_s": 8, "min_payments": 2, "window_s": 25},
-    "cycle": {"max_length": 4, "max_search_steps": 100000, "window_s": 35}
+    "cycle": {"min_amount": "1", "max_length": 4, "max_search_steps": 100000, "window_s": 35}
 }"#;
 
 /// A rule, its subject and the ids of its evidence.

@@ -1,4 +1,4 @@
-//! What each rule reports, and the monitor's limits.
+//! What each rule reports, and the monitor's limits. The ledger has no currency, so no total is small.
 
 use crate::support::{SECOND_NS, rules};
 use aml::{Alert, Backtest, Monitor, Payment, Rule, Rules};
@@ -7,6 +7,8 @@ use aml::{Alert, Backtest, Monitor, Payment, Rule, Rules};
 type Row = (u128, u128, u128, u64);
 
 const DAY: u64 = 24;
+const FIXED_FANS: &str =
+    r#"{"fan_in":{"min_counterparties":10,"window_s":1209600},"fan_out":{"min_counterparties":10}}"#;
 const THRESHOLD: &str = r#""structuring":{"thresholds":[{"ledger":1,"amount":"10000"}]}"#;
 
 fn payment(id: u128, (payer, payee, amount, hour): Row) -> Payment {
@@ -45,9 +47,9 @@ fn fan_in(payers: u128) -> Vec<Row> {
 #[test]
 fn structuring_counts_only_payments_just_under_a_configured_threshold() {
     let rows = [
-        (1, 2, 9000, 0),
+        (1, 2, 8000, 0),
         (1, 3, 10_000, 1),
-        (1, 4, 8999, 2),
+        (1, 4, 7999, 2),
         (1, 5, 9999, 3),
         (1, 6, 9500, 4),
     ];
@@ -66,10 +68,10 @@ fn deposits_from_an_exempt_account_count_as_structuring_by_the_payee() {
 
 #[test]
 fn fans_count_different_counterparties() {
-    assert_eq!(subjects("{}", &fan_in(9).repeat(5)), []);
-    assert_eq!(subjects("{}", &fan_in(10)), [(Rule::FanIn, 1)]);
+    assert_eq!(subjects(FIXED_FANS, &fan_in(9).repeat(5)), []);
+    assert_eq!(subjects(FIXED_FANS, &fan_in(10)), [(Rule::FanIn, 1)]);
     let fan_out: Vec<Row> = (0..10).map(|payee| (1, 100 + payee, 50, 0)).collect();
-    assert_eq!(subjects("{}", &fan_out), [(Rule::FanOut, 1)]);
+    assert_eq!(subjects(FIXED_FANS, &fan_out), [(Rule::FanOut, 1)]);
 }
 
 #[test]
@@ -77,7 +79,7 @@ fn a_continuing_pattern_is_reported_once_per_window() {
     let rows: Vec<Row> = (0..20 * DAY)
         .map(|hour| (100 + u128::from(hour), 1, 50, hour))
         .collect();
-    assert_eq!(subjects("{}", &rows), [(Rule::FanIn, 1); 2]);
+    assert_eq!(subjects(FIXED_FANS, &rows), [(Rule::FanIn, 1); 2]);
     let back_and_forth = [(1, 2, 50, 0), (2, 1, 50, 0)].repeat(50);
     assert_eq!(
         subjects(r#"{"pass_through":{"enabled":false}}"#, &back_and_forth),
@@ -99,7 +101,7 @@ fn pass_through_matches_split_and_merged_payments() {
 
 #[test]
 fn money_that_stays_or_leaves_late_or_is_dwarfed_is_not_pass_through() {
-    for outgoing in [(1, 5, 250, 0), (1, 5, 300, DAY + 1), (1, 5, 5000, 0)] {
+    for outgoing in [(1, 5, 250, 0), (1, 5, 300, 2 * DAY + 1), (1, 5, 5000, 0)] {
         assert_eq!(
             subjects("{}", &[(2, 1, 100, 0), (3, 1, 100, 0), (4, 1, 100, 0), outgoing]),
             []
@@ -146,6 +148,7 @@ fn the_largest_amounts_do_not_overflow() {
 
 #[test]
 fn rules_can_be_switched_off_and_restricted() {
+    assert_eq!(subjects("{}", &fan_in(10)), [(Rule::FanIn, 1)]);
     for json in [
         r#"{"fan_in":{"enabled":false}}"#,
         r#"{"ledgers":[2]}"#,
@@ -208,6 +211,14 @@ fn a_backtest_reports_counts_and_alerts_as_json_and_text() {
     assert_eq!(
         json["rules"][4]["flagged_accounts"],
         serde_json::json!(["1", "2"])
+    );
+    assert_eq!(
+        json["alerts"][0]["payments"][1],
+        serde_json::json!({ "transfer": "3", "payer": "2", "payee": "1", "ledger": 1, "amount": "50" })
+    );
+    assert!(
+        report.to_string().contains("3: 2 paid 1 50 minor units"),
+        "{report}"
     );
     assert_eq!(json["alerts"][0]["timestamp_ns"], "3600000000000");
     assert!(

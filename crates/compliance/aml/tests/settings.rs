@@ -10,6 +10,11 @@ fn omitted_fields_take_their_defaults_and_the_full_form_round_trips() {
     let json = serde_json::to_value(&full).unwrap();
     assert_eq!(json["exempt_accounts"][0], u128::MAX.to_string());
     assert!(json.get("sum").is_none(), "earlier releases refuse the field");
+    assert!(json.get("small_totals").is_none());
+    assert!(
+        json["fan_in"].get("min_counterparties").is_none(),
+        "the rule stays adaptive"
+    );
     for rule in Rule::ALL.into_iter().filter(|&rule| rule != Rule::Sum) {
         assert_eq!(json[rule.name()]["enabled"], rule != Rule::Structuring);
         assert_eq!(serde_json::to_value(rule).unwrap(), rule.name());
@@ -34,6 +39,10 @@ fn unknown_fields_and_malformed_amounts_are_refused() {
 fn validation_names_the_invalid_field() {
     let cases = [
         (r#"{"max_payments":0}"#, "max_payments"),
+        (
+            r#"{"small_totals":[{"ledger":1,"amount":"0"}]}"#,
+            "small_totals[0].amount",
+        ),
         (r#"{"sum":{}}"#, "sum.thresholds"),
         (r#"{"min_amount":"0"}"#, "min_amount"),
         (r#"{"fan_in":{"window_s":0}}"#, "fan_in.window_s"),
@@ -71,10 +80,9 @@ fn validation_names_the_invalid_field() {
 fn the_longest_window_covers_only_enabled_rules() {
     let days = |json| rules(json).longest_window_ns() / SECOND_NS / 86_400;
     assert_eq!(days("{}"), 90);
-    assert_eq!(
-        days(r#"{"cycle":{"enabled":false},"structuring":{"window_s":9000000}}"#),
-        14
-    );
+    let fixed = r#"{"cycle":{"enabled":false},"structuring":{"window_s":9000000},"pass_through":{"min_payments":3},
+        "fan_in":{"min_counterparties":10},"fan_out":{"min_counterparties":10}}"#;
+    assert_eq!(days(fixed), 60);
 }
 
 #[test]

@@ -4,12 +4,16 @@
 //! payments, and looks for an earlier payment from the origin. It tries shorter cycles first, and newer
 //! payments first. Every payment that it examines costs one step of a fixed budget.
 
+use super::past::{Size, size_of};
 use super::percent_of;
 use super::window::{Link, Sequence, Slot, Window, position};
 use crate::Rule;
 use crate::settings::Cycle;
 use std::collections::VecDeque;
 use std::collections::vec_deque::Iter;
+
+/// The most payments between two members that count toward a cycle's total.
+const MAX_ROUNDS: usize = 25;
 
 /// The search used up its steps before it could rule out a cycle.
 pub(super) struct Truncated;
@@ -25,17 +29,21 @@ pub(super) struct CycleFinder {
 
 impl CycleFinder {
     /// Returns the payments of a cycle since `start` that has a member which is not yet reported, or whose origin
-    /// has a case.
+    /// has a case. There is none unless the closing hop has carried the `required` total.
     pub fn find(
         &mut self,
         window: &Window,
         rule: &Cycle,
+        required: Option<Size>,
         closing: Sequence,
         start: Sequence,
     ) -> Result<Option<Vec<Sequence>>, Truncated> {
         let entry = window.entry(closing);
         let first_hops = between(&window.account(entry.payee).outgoing.links, start, closing);
         if first_hops.len() == 0 || window.account(entry.payer).incoming.links.is_empty() {
+            return Ok(None);
+        }
+        if required.is_some_and(|it| carry(window, rule, closing, start, it, |_| ()).is_none()) {
             return Ok(None);
         }
         self.path.clear();
@@ -63,6 +71,55 @@ impl CycleFinder {
         }
         Ok(None)
     }
+}
+
+/// Returns the payments since `start` that carried at least `required` over each hop of a cycle, oldest first, or `None` if
+/// some hop carried less. `hops` is newest first. Adding up the rounds finds money that goes round in portions.
+pub(super) fn rounds(
+    window: &Window,
+    rule: &Cycle,
+    hops: &[Sequence],
+    mut start: Sequence,
+    required: Size,
+) -> Option<Vec<Sequence>> {
+    let mut payments = Vec::new();
+    for (index, &hop) in hops.iter().rev().enumerate() {
+        let oldest = carry(window, rule, hop, start, required, |it| payments.push(it))?;
+        // Money cannot go on before it has left the origin.
+        if index == 0 {
+            start = oldest;
+        }
+    }
+    payments.sort_unstable();
+    Some(payments)
+}
+
+/// Visits `hop` and the earlier payments between its parties until they reach `required`, and returns the last one visited.
+fn carry(
+    window: &Window,
+    rule: &Cycle,
+    hop: Sequence,
+    start: Sequence,
+    required: Size,
+    mut visit: impl FnMut(Sequence),
+) -> Option<Sequence> {
+    let entry = window.entry(hop);
+    let (links, counterparty) = window.shorter_links(entry.payer, entry.payee);
+    let (mut carried, mut rounds) = (0.0, 0);
+    for link in between(links, start, hop + 1)
+        .rev()
+        .take(rule.max_search_steps as usize)
+    {
+        if link.counterparty == counterparty && rounds < MAX_ROUNDS {
+            visit(link.sequence);
+            rounds += 1;
+            carried += size_of(window.entry(link.sequence).amount);
+            if carried >= required {
+                return Some(link.sequence);
+            }
+        }
+    }
+    None
 }
 
 struct Search<'a> {
@@ -127,14 +184,7 @@ impl Search<'_> {
         {
             return Ok(false);
         }
-        // Both accounts list the payment, and one of them may be very busy.
-        let sent = &window.account(self.origin).outgoing.links;
-        let received = &window.account(account).incoming.links;
-        let (links, counterparty) = if sent.len() <= received.len() {
-            (sent, account)
-        } else {
-            (received, self.origin)
-        };
+        let (links, counterparty) = window.shorter_links(self.origin, account);
         for link in between(links, self.start, before).rev() {
             self.step()?;
             if link.counterparty == counterparty && self.has_similar_amount(link) {

@@ -1,5 +1,6 @@
 //! Matches an account's outgoing payments with the money that just arrived, first in, first out.
 
+use super::past::{Size, size_of};
 use super::rare::HasInitial;
 use super::window::{Renumbering, Sequence, Slot, Window, position};
 use super::{percent_of, push_bounded};
@@ -7,6 +8,9 @@ use crate::settings::PassThrough;
 
 /// An outgoing payment is matched with at most this many incoming payments, the latest ones.
 const MAX_OPEN_RECEIPTS: usize = 100;
+
+/// An adaptive rule adds up at most this many forwarded payments, the latest ones.
+const MAX_FORWARDED: u32 = 100;
 
 /// How far an account has forwarded its incoming payments.
 #[derive(Clone)]
@@ -38,13 +42,14 @@ impl Forwarding {
 }
 
 /// Spends the receipts since `start` on the payment `outgoing`, if they cover enough of it. Returns whether
-/// some receipts were left out because there were too many.
+/// some receipts were left out because there were too many. A receipt below `min_receipt` is not recorded as forwarded.
 pub(super) fn forward(
     window: &mut Window,
     rule: &PassThrough,
     payer: Slot,
     outgoing: Sequence,
     start: Sequence,
+    min_receipt: Size,
 ) -> bool {
     let account = window.account(payer);
     let (links, state) = (&account.incoming.links, &account.forwarding);
@@ -71,11 +76,18 @@ pub(super) fn forward(
     }
 
     if amount - unfunded >= percent_of(amount, rule.match_percent) {
-        let account = window.account_mut(payer);
-        let state = account.forwarding.make_mut();
+        let receipts = links.range(first..first + completed).map(|it| it.sequence);
+        let receipts: Vec<Sequence> = receipts
+            .filter(|&it| size_of(window.entry(it).amount) >= min_receipt)
+            .collect();
+        let state = window.account_mut(payer).forwarding.make_mut();
         (state.next_receipt, state.spent) = (next_receipt, spent);
-        for link in account.incoming.links.range(first..first + completed) {
-            push_bounded(&mut state.completed, [link.sequence, outgoing], rule.min_payments);
+        for receipt in receipts {
+            push_bounded(
+                &mut state.completed,
+                [receipt, outgoing],
+                rule.min_payments.unwrap_or(MAX_FORWARDED),
+            );
         }
     }
     first > first_open

@@ -7,7 +7,9 @@ mod eviction;
 
 pub(super) use eviction::Renumbering;
 
+use super::fan::Spokes;
 use super::pass_through::Forwarding;
+use super::past::{Turnover, size_of};
 use super::rare::Rare;
 use super::sum::RunningSum;
 use crate::{Customers, OutsideParties, Payment, Rule};
@@ -57,8 +59,7 @@ pub(super) enum Direction {
 pub(super) struct Flow {
     /// Every retained payment.
     pub links: VecDeque<Link>,
-    /// The latest payment of each of the latest counterparties. Some may have left the window.
-    pub counterparties: Vec<Link>,
+    pub spokes: Spokes,
     /// The latest payments just under the threshold. Some may have left the window.
     pub near_threshold: Rare<Vec<Sequence>>,
     pub sum: Rare<RunningSum>,
@@ -74,8 +75,9 @@ pub(super) struct Account {
     pub is_owner: bool,
     /// Whether a live monitor has found a cycle with this origin.
     pub has_cycle_case: bool,
-    ledger: u32,
+    pub ledger: u32,
     latest: Sequence,
+    pub turnover: Turnover,
     pub incoming: Flow,
     pub outgoing: Flow,
     pub forwarding: Rare<Forwarding>,
@@ -153,6 +155,20 @@ impl Window {
         &mut self.accounts[slot as usize]
     }
 
+    /// Both accounts list a payment between them, and one may be very busy. Returns the shorter list, and the counterparty
+    /// to look for in it.
+    pub fn shorter_links(&self, payer: Slot, payee: Slot) -> (&VecDeque<Link>, Slot) {
+        let (sent, received) = (
+            &self.account(payer).outgoing.links,
+            &self.account(payee).incoming.links,
+        );
+        if sent.len() <= received.len() {
+            (sent, payee)
+        } else {
+            (received, payer)
+        }
+    }
+
     /// Returns the first retained payment from `start` on that is not older than `cutoff_ns`. The newest
     /// payment must qualify.
     pub fn advance(&self, start: Sequence, cutoff_ns: u64) -> Sequence {
@@ -171,11 +187,16 @@ impl Window {
             .collect();
         for account in &accounts {
             let lengths =
-                [&account.incoming, &account.outgoing].map(|it| [it.links.len(), it.counterparties.len()]);
-            black_box((lengths, account.is_exempt, account.latest));
+                [&account.incoming, &account.outgoing].map(|it| [it.links.len(), it.spokes.0.len()]);
+            black_box((
+                lengths,
+                account.is_exempt,
+                account.latest,
+                account.turnover.previous_months(Direction::Incoming),
+            ));
         }
         for flow in accounts.iter().flat_map(|it| [&it.incoming, &it.outgoing]) {
-            black_box([flow.links.back().copied(), flow.counterparties.first().copied()]);
+            black_box((flow.links.back().copied(), flow.spokes.0.first().copied()));
         }
     }
 
@@ -211,6 +232,9 @@ impl Window {
             let account = self.account_mut(slot);
             account.latest = sequence;
             if !account.is_exempt {
+                account
+                    .turnover
+                    .add(direction, size_of(payment.amount), payment.timestamp_ns);
                 let links = &mut account.flow_mut(direction).links;
                 if links.capacity() == 0 {
                     links.reserve_exact(1);

@@ -2,8 +2,8 @@
 
 use super::{Bank, DAY_S, MONTH_DAYS, Party, REPORTING_THRESHOLD, Transfer};
 use aml::{
-    Alert, CaseState, Customers, Decimal, Monitor, OutsideParties, Payment, Rule, Rules, StructuringRule,
-    Threshold,
+    Alert, CaseState, Currency, Customers, Decimal, Monitor, OutsideParties, Payment, Rule, Rules,
+    StructuringRule, Threshold,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -46,7 +46,7 @@ impl Party {
 }
 
 impl Transfer {
-    fn observe(&self, id: usize, monitor: &mut Monitor) -> Vec<Alert> {
+    fn observe(&self, id: usize, euro: Currency, monitor: &mut Monitor) -> Vec<Alert> {
         let payment = Payment {
             id: id as u128,
             payer: self.payer.account(),
@@ -55,8 +55,11 @@ impl Transfer {
             amount: self.cents.into(),
             timestamp_ns: self.time_s * SECOND_NS,
         };
+        // A node recognizes a customer's own account by the name that the other bank states.
+        let is_own =
+            matches!(self.payer, Party::OwnElsewhere(_)) && payment.amount >= euro.own_account_minimum();
         let outside = OutsideParties {
-            payer: self.payer.outside(),
+            payer: self.payer.outside().filter(|_| !is_own),
             payee: self.payee.outside(),
         };
         let customers = Customers {
@@ -115,23 +118,25 @@ impl Bank {
 
     /// Starts a node whose history has `stored` transfers, and runs it until there are `end`.
     fn run_node(&self, stored: usize, end: usize, cases: &mut Vec<Alert>) {
-        let rules = default_rules();
+        let euro = Currency::new("EUR", 2).expect("the euro is known");
         let newest_ns = self.transfers[..stored]
             .last()
             .map_or(0, |it| it.time_s * SECOND_NS);
-        let mut monitor = Monitor::new(&rules);
+        let (mut monitor, replay_from_ns) = Monitor::resume(&default_rules(), newest_ns);
+        monitor.set_currencies(&BTreeMap::from([(LEDGER, euro)]));
         monitor.cases().vacancies = usize::MAX;
         for case in cases.iter() {
             learn_case(&mut monitor, case, newest_ns);
         }
         let is_open = |case: &&Alert| case.timestamp_ns + REVIEW_NS > newest_ns;
         let mut open: VecDeque<Alert> = cases.iter().filter(is_open).cloned().collect();
-        for id in self.first_since(newest_ns.saturating_sub(rules.longest_window_ns()))..end {
-            let now_ns = self.transfers[id].time_s * SECOND_NS;
+        let first = self.first_since(replay_from_ns);
+        for (id, transfer) in (first..).zip(&self.transfers[first..end]) {
+            let now_ns = transfer.time_s * SECOND_NS;
             while let Some(case) = open.pop_front_if(|it| it.timestamp_ns + REVIEW_NS <= now_ns) {
                 learn_case(&mut monitor, &case, now_ns);
             }
-            for case in self.transfers[id].observe(id, &mut monitor) {
+            for case in transfer.observe(id, euro, &mut monitor) {
                 open.push_back(case.clone());
                 cases.push(case);
             }

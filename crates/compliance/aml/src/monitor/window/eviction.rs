@@ -97,9 +97,9 @@ impl Window {
                         lower(link.sequence, 0, rank);
                     }
                 }
-                if flow.counterparties.len() > 1 && !account.is_reported(fan, start(fan)) {
-                    for link in &flow.counterparties {
-                        lower(link.sequence, start(fan), OTHER_EVIDENCE);
+                if flow.spokes.0.len() > 1 && !account.is_reported(fan, start(fan)) {
+                    for spoke in &flow.spokes.0 {
+                        lower(spoke.latest, start(fan), OTHER_EVIDENCE);
                     }
                 }
                 let threshold = settings.sum.thresholds.get(&account.ledger);
@@ -133,8 +133,7 @@ impl Account {
             flow.links
                 .retain_mut(|link| renumbering.apply(&mut link.sequence));
             super::release_spare(&mut flow.links);
-            flow.counterparties
-                .retain_mut(|link| renumbering.apply(&mut link.sequence));
+            flow.spokes.renumber(renumbering);
             if let Some(latest) = flow.near_threshold.get_mut() {
                 latest.retain_mut(|sequence| renumbering.apply(sequence));
             }

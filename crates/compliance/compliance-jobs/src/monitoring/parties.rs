@@ -2,17 +2,21 @@
 //!
 //! Text counts only for the bank's own accounts, so a customer cannot escape a rule by stating another number. No number
 //! is kept, only its keyed hash.
+//!
+//! A customer's own account at another bank is recognized only in incoming payments, because that bank states the payer's name.
 
 use crate::bank_accounts::{Holder, holder_of, may_be_derived, opening_number};
 use crate::compute;
 use crate::screener::compact;
-use aml::{Customers, OutsideParties, Payment, Rules};
+use aml::{Currency, Customers, OutsideParties, Payment, Rules};
 use boxed_async::boxed;
 use foldhash::{HashMap, HashSet};
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, Transfer, TransferId};
 use node::{Node, ReadError, Withheld};
 use payment_model::{AccountKind, AccountRef};
 use payment_view::{Ancestry, Completeness, Member, Party, Role, StatedPayment};
+use records::Collection;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Beyond this many, accounts are looked up again.
@@ -32,6 +36,16 @@ struct Crossing {
     /// The side of the outside party, and the bank's account on that side.
     role: Role,
     account: AccountId,
+    /// The payee of an incoming payment, if it matters whether the payer is the same person.
+    payee: Option<AccountId>,
+}
+
+impl Crossing {
+    /// Whether the stated payer has the name of the payee's account. An unreadable name matches nobody.
+    fn is_from_own_account(&self, node: &Node, payer_name: impl FnOnce() -> Option<String>) -> bool {
+        let holder = self.payee.and_then(|id| account_name(node, id));
+        holder.is_some_and(|holder| payer_name().is_some_and(|payer| is_same_name(&holder, &payer)))
+    }
 }
 
 /// Turns an owner into a subject of the rules, and back. It is secret, so nobody can give an account the id of a subject.
@@ -51,6 +65,9 @@ impl CustomerMask {
 pub(super) struct PartyReader {
     pub owners_are_customers: bool,
     pub mask: CustomerMask,
+    /// The known currency of each ledger, as of the latest page.
+    pub currencies: BTreeMap<u32, Currency>,
+    exempt_accounts: HashSet<u128>,
     /// The accounts that may stand for outside parties, each with the number under which a file opened it.
     intermediaries: HashMap<u128, Option<String>>,
     /// The owner of each account that was looked up, or 0 if it belongs to no customer.
@@ -59,15 +76,13 @@ pub(super) struct PartyReader {
 
 impl PartyReader {
     pub fn new(node: &Node, rules: &Rules) -> Self {
+        let exempt_accounts = rules.exempt_accounts.iter().flatten().map(|id| id.0);
         Self {
             owners_are_customers: node.controls().compliance().owners_are_customers(),
             mask: CustomerMask::of(node),
-            intermediaries: rules
-                .exempt_accounts
-                .iter()
-                .flatten()
-                .map(|id| (id.0, None))
-                .collect(),
+            currencies: BTreeMap::new(),
+            intermediaries: exempt_accounts.clone().map(|id| (id, None)).collect(),
+            exempt_accounts: exempt_accounts.collect(),
             owners: HashMap::default(),
         }
     }
@@ -80,6 +95,11 @@ impl PartyReader {
         page: &[Transfer],
         mut texts: HashMap<u128, Arc<StatedPayment>>,
     ) -> Result<Vec<Observed>, ReadError> {
+        let ledgers = node.ledger_descriptions().await?;
+        self.currencies = ledgers
+            .iter()
+            .filter_map(|it| Some((it.ledger.0, Currency::new(&it.currency, it.scale.into())?)))
+            .collect();
         let unreadable = self.look_up_new_accounts(node, page).await?;
         let mut observed: Vec<Observed> = page.iter().map(|it| self.with_customers(it)).collect();
         for id in unreadable {
@@ -106,7 +126,13 @@ impl PartyReader {
         compute(move || {
             let stated = stated
                 .into_iter()
+                .filter(|(crossing, text)| {
+                    !crossing.is_from_own_account(&node, || text.party(Role::Debtor).name)
+                })
                 .map(|(crossing, text)| (text.account_of(crossing.role), crossing));
+            let stored = stored
+                .into_iter()
+                .filter(|(party, crossing)| !crossing.is_from_own_account(&node, || party.name.clone()));
             let (accounts, crossings): (Vec<_>, Vec<_>) = stated
                 .chain(stored)
                 .filter_map(|(party, crossing)| {
@@ -157,11 +183,16 @@ impl PartyReader {
     }
 
     fn crossing(&self, position: usize, transfer: &Transfer) -> Option<Crossing> {
+        // Without an outside payer, a payment counts for the clearing account, so that one must be exempt.
+        let currency = self.currencies.get(&transfer.ledger.0);
+        let may_be_own = currency.is_none_or(|it| transfer.amount.0 >= it.own_account_minimum())
+            && self.exempt_accounts.contains(&transfer.debit_account_id.0);
         let side = |role, account: AccountId| {
             self.intermediaries.contains_key(&account.0).then_some(Crossing {
                 position,
                 role,
                 account,
+                payee: may_be_own.then_some(transfer.credit_account_id),
             })
         };
         side(Role::Debtor, transfer.debit_account_id).xor(side(Role::Creditor, transfer.credit_account_id))
@@ -237,6 +268,25 @@ async fn stored_parties(
     .await
 }
 
+fn account_name(node: &Node, account: AccountId) -> Option<String> {
+    let records = node.records();
+    let label = records.document(Collection::AccountLabels, account.0)?;
+    let (json, _) = node.read_text([account; 2], Some(&label.value[..])).ok()?;
+    let label: serde_json::Value = serde_json::from_slice(&json?).ok()?;
+    label["name"].as_str().map(str::to_owned)
+}
+
+/// Ignores case, punctuation and the order of words.
+fn is_same_name(first: &str, second: &str) -> bool {
+    let [first, second] = [first, second].map(|name| {
+        let words = name.split(|it: char| !it.is_alphanumeric());
+        let mut words: Vec<String> = words.filter(|it| !it.is_empty()).map(str::to_uppercase).collect();
+        words.sort_unstable();
+        words
+    });
+    !first.is_empty() && first == second
+}
+
 /// The canonical form of the stated account, unless that is the intermediary's `own` number.
 fn outside_account(stated: &str, bank: Option<&str>, own: Option<&str>) -> Option<AccountRef> {
     let id = compact(stated);
@@ -255,6 +305,13 @@ fn outside_account(stated: &str, bank: Option<&str>, own: Option<&str>) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_is_the_same_only_with_the_same_words() {
+        assert!(is_same_name("Sara Saver", "SAVER, Sara"));
+        assert!(!is_same_name("Sara Saver", "Sara Saver Trading"));
+        assert!(!is_same_name("", "-"));
+    }
 
     #[test]
     fn an_outside_account_has_one_id_however_it_is_written() {

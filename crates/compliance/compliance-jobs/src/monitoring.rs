@@ -31,8 +31,6 @@ const ADDITION_INTERVAL: Duration = Duration::from_secs(1);
 const CUSTOMER_KEY_SUFFIX: &str = " customer";
 const PREFETCHED_PAYMENTS: usize = 32;
 const ALERTS_PER_COMMAND: usize = 256;
-/// A new monitor starts this much earlier than its rules need, because the previous writer's may have lagged.
-const REPLAY_MARGIN_NS: u64 = 3_600_000_000_000;
 
 /// The live monitor, and the position of the next row that it needs.
 pub(crate) struct LiveMonitor {
@@ -66,6 +64,7 @@ impl LiveMonitor {
         for case in compliance.cases_closed_after(self.closed_until_ns) {
             self.learn_case(compliance, &case);
         }
+        self.monitor.set_currencies(&self.parties.currencies);
         let mut alerts = Vec::new();
         for group in page.chunks(PREFETCHED_PAYMENTS) {
             if node.controls().compliance().monitoring() != Some(&self.rules_json) {
@@ -138,6 +137,7 @@ impl Service {
         };
         let mut parties = PartyReader::new(&self.node, rules);
         while let Some(payments) = self.next_payments(&mut filter, &mut parties, None).await? {
+            backtest.set_currencies(&parties.currencies);
             backtest = node::run_query(move || {
                 for it in payments {
                     budget::checkpoint().map_err(|_| node::ReadError::Unavailable)?;
@@ -348,13 +348,12 @@ impl Service {
         };
         let newest = self.node.all_rows(newest).await?.items;
         let newest = newest.first().map_or(0, |(row, _)| row.transfer.timestamp.0);
+        let (monitor, replay_from_ns) = Monitor::resume(&rules, newest);
         let mut live = LiveMonitor {
             rules_json: rules_json.to_owned(),
-            monitor: Box::new(Monitor::new(&rules)),
+            monitor: Box::new(monitor),
             filter: Filter {
-                timestamp_min: TimestampNs(
-                    newest.saturating_sub(rules.longest_window_ns() + REPLAY_MARGIN_NS),
-                ),
+                timestamp_min: TimestampNs(replay_from_ns),
                 ..oldest_first()
             },
             parties: PartyReader::new(&self.node, &rules),

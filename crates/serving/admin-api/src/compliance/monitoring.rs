@@ -100,6 +100,12 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetMonitoring>) -> Re
         }
     }
     let json = serde_json::to_string(&rules).or(Err(ApiError::Internal))?;
+    // A node of the previous release cannot read `small_totals`, and would stop monitoring.
+    let since = controls_state::FAIL_CLOSED_SINCE;
+    if enabled && rules.small_totals.is_some() && !state.gateway.all_nodes_have_rules(since) {
+        let detail = format!("needs rules version {since}; finish the update first");
+        return Err(invalid_field("rules/small_totals", detail));
+    }
     let setting = ComplianceSetting::Monitoring(enabled.then_some(json));
     state
         .gateway

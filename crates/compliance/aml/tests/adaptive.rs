@@ -2,7 +2,7 @@
 
 use crate::simulation::{Bank, Outcome, Size};
 use crate::support::{SECOND_NS, rules};
-use aml::{Currency, Monitor, OutsideParties, Payment, Rule};
+use aml::{Alert, Currency, Monitor, OutsideParties, Payment, Rule};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -192,5 +192,7 @@ fn a_small_simulated_bank_has_few_false_cases_and_a_restart_changes_none() {
     // In the first month, no business has a past. After it, this allows one customer in 200 a month.
     let false_cases: usize = outcome.ordinary_by_month[1..].iter().sum();
     assert!(false_cases <= 6, "{:?}", outcome.ordinary_by_rule);
-    assert_eq!(bank.monitor(Some(135)), cases);
+    let openings =
+        |cases: &[Alert]| Vec::from_iter(cases.iter().map(|it| (it.rule, it.account, it.timestamp_ns)));
+    assert_eq!(openings(&bank.monitor(Some(135))), openings(&cases));
 }

@@ -1,13 +1,16 @@
-"""Prints 10,000 generated ordinary payments as CSV, for measuring the false alerts of screening.
+"""Prints 10,000 generated ordinary payments as CSV, for measuring the false alerts of screening: `ordinary_payments.py SEED`.
 
-Names, streets and towns come from Faker and Mimesis; see screening.in. Even rows are for tuning.
-Set PYTHONHASHSEED to get the same rows in every run.
+Names, streets and towns come from Faker and Mimesis; see screening.in. The other texts are in ordinary_payments.toml. Even and odd
+seeds use different halves of those, so tune on an even seed and publish an odd one. Set PYTHONHASHSEED to get the same rows in every run.
 """
 
 import csv
 import random
+import re
 import sys
+import tomllib
 from functools import cache
+from pathlib import Path
 
 from anyascii import anyascii
 from faker import Faker
@@ -27,86 +30,9 @@ TRADITIONS = {
     "East Asian": ("zh_CN ja_JP vi_VN id_ID", ""),
     "African": ("en_NG en_KE sw", ""),
 }
-MARKETS = ["en_GB", "en_US", "de_DE", "de_CH", "fr_FR", "es_ES", "it_IT", "nl_NL", "pt_PT", "pl_PL"]
-# These three lists are model-written.
-BRANDS = [
-    "Nordic",
-    "Alpine",
-    "Atlantic",
-    "Global",
-    "United",
-    "Central",
-    "Royal",
-    "Star",
-    "Green",
-    "Blue",
-    "Euro",
-    "Delta",
-    "Prime",
-    "City",
-    "Golden",
-    "First",
-    "Metro",
-    "Orient",
-]
-TRADES = [
-    "Media",
-    "Import Export",
-    "Trading",
-    "Logistics",
-    "Consulting",
-    "Bau",
-    "Software",
-    "Foods",
-    "Energy",
-    "Capital",
-    "Shipping",
-    "Engineering",
-    "Holding",
-    "Pharma",
-    "Textile",
-    "Motors",
-    "Immobilien",
-    "Services",
-    "Electronics",
-    "Travel",
-    "Steel",
-    "Construction",
-    "Medical",
-    "Security",
-    "Agro",
-    "Transport",
-    "Marine",
-    "Design",
-]
-PURPOSES = [
-    "Invoice {n}",
-    "Rent {m}",
-    "Salary {m} 2026",
-    "Order {n} {w}",
-    "Rechnung {n} vom 3. Mai",
-    "Miete {m}",
-    "Facture {n}",
-    "Factura {n} alquiler",
-    "Deposit for {w}",
-    "Refund of {w} {w}",
-    "Membership fee {m}",
-    "Insurance premium policy {n}",
-    "Electricity and gas {m}",
-    "Loan repayment {n}",
-    "Consulting services {m}",
-    "Birthday present",
-    "School fees spring term",
-    "Transfer to savings",
-    "Contract {n} {w} delivery",
-    "Оплата по счету {n}",
-    "Hotel booking {t}",
-    "Freight charges {t}",
-    "Tax payment Q3",
-    "Family support",
-    "Car repair, thank you",
-    "INV-2026-{n}",
-]
+MARKETS = ["en_GB", "en_US", "de_DE", "de_CH", "fr_FR", "es_ES", "it_IT", "nl_NL", "pt_PT", "pl_PL", "es_MX", "tr_TR"]
+LEGAL_FORMS = ["GmbH", "Ltd", "S.A.", "LLC", "AG", "B.V.", "S.L.", "S.r.l.", "Inc.", "Sp. z o.o."]
+COLUMNS = ["tradition", "name", "street", "town", "remittance", "description", "reference", "bank", "bank_street", "bank_town"]
 
 
 @cache
@@ -116,7 +42,7 @@ def faker(locale: str) -> Faker:
 
 @cache
 def mimesis(locale: str) -> Person:
-    return Person(Locale(locale), seed=1)
+    return Person(Locale(locale), seed=random.getrandbits(32))
 
 
 def person(tradition: str) -> str:
@@ -128,24 +54,51 @@ def person(tradition: str) -> str:
     return str(anyascii(name) if tradition in ("Slavic", "Turkic") and random.random() < 0.7 else name)
 
 
-def company(market: Faker, finance: Finance) -> str:
-    first = random.choice([random.choice(BRANDS), market.last_name()])
-    built = f"{first} {random.choice(TRADES)} {random.choice(['GmbH', 'Ltd', 'S.A.', 'LLC', 'AG', 'B.V.'])}"
-    return str(random.choice([built, built, market.company(), finance.company()]))
+class Texts:
+    """Fills in the model-written texts."""
+
+    def __init__(self, seed: int) -> None:
+        tables = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+        self.items = {kind: re.split(r"[|\n]", text.strip())[seed % 2 :: 2] for kind, text in tables.items()}
+        self.finance = Finance(seed=seed)
+
+    def pick(self, kind: str, market: Faker) -> str:
+        values = {
+            "n": lambda: str(random.randrange(100, 999_999)),
+            "m": market.month_name,
+            "w": faker("en_US").word,
+            "t": market.city,
+            "g": market.first_name,
+            "f": market.last_name,
+            "s": lambda: self.pick("shops", market),
+            "x": lambda: random.randbytes(8).hex(),
+            "X": lambda: market.bothify("??##?#???#").upper(),
+            "u": market.uuid4,
+        }
+        return re.sub(r"\{(.)\}", lambda field: str(values[field[1]]()), random.choice(self.items[kind]))
+
+    def company(self, market: Faker) -> str:
+        first = random.choice([self.pick("brands", market), market.last_name()])
+        built = f"{first} {self.pick('trades', market)} {random.choice(LEGAL_FORMS)}"
+        return str(random.choice([built, built, market.company(), self.finance.company(), self.pick("shops", market)]))
+
+
+def address(market: Faker) -> list[str]:
+    return [" ".join(market.street_address().split()), market.city()]
 
 
 def main() -> None:
-    random.seed(1)
-    Faker.seed(1)
-    finance, english, output = Finance(seed=1), faker("en_US"), csv.writer(sys.stdout)
-    output.writerow(["tradition", "name", "street", "town", "remittance"])
+    seed = int(sys.argv[1])
+    random.seed(seed)
+    Faker.seed(seed)
+    texts, output = Texts(seed), csv.writer(sys.stdout)
+    output.writerow(COLUMNS)
     for _ in range(10_000):
         market = faker(random.choice(MARKETS))
         tradition = "Companies" if random.random() < 0.3 else random.choice(list(TRADITIONS))
-        name = company(market, finance) if tradition == "Companies" else person(tradition)
-        purpose = random.choice(PURPOSES).replace("{w}", english.word(), 1)
-        text = purpose.format(n=random.randrange(100, 999_999), m=english.month_name(), w=english.word(), t=market.city())
-        output.writerow([tradition, name, " ".join(market.street_address().split()), market.city(), text])
+        name = texts.company(market) if tradition == "Companies" else person(tradition)
+        free_texts = [texts.pick(kind, market) for kind in ("purposes", "descriptions", "references", "banks")]
+        output.writerow([tradition, name, *address(market), *free_texts, *address(market)])
 
 
 if __name__ == "__main__":

@@ -1,9 +1,9 @@
-//! Counts the ordinary payments that screening stops: `false_alerts LISTS_DIR PAYMENTS_CSV [--tuning]`.
+//! Counts the ordinary payments that screening stops: `false_alerts LISTS_DIR PAYMENTS_CSV [--hits]`.
 //!
-//! `testing/tooling/python/ordinary_payments.py` writes the payments. The odd rows are held out; `--tuning` uses the even ones.
+//! `testing/tooling/python/ordinary_payments.py` writes the payments. `--hits` prints each text that is a hit, for tuning.
 
-use screening::{DEFAULT_THRESHOLD, Index, Lookup, TextKind, read_columns, read_list};
-use std::collections::BTreeMap;
+use screening::{DEFAULT_THRESHOLD, EntryKind, Index, Lookup, Searcher, TextKind, read_columns, read_list};
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::sync::Arc;
 
@@ -20,11 +20,12 @@ const LISTS: [&[&str]; 5] = [
     &["eu-fsf-2020-04-15-excerpt.xml.gz"],
 ];
 
-fn main() -> Result<(), Box<dyn Error>> {
-    let arguments: Vec<String> = std::env::args().collect();
-    let [_, directory, payments, flags @ ..] = &arguments[..] else {
-        return Err("usage: false_alerts LISTS_DIR PAYMENTS_CSV [--tuning]".into());
-    };
+#[rustfmt::skip]
+const COLUMNS: [&str; 10] = [
+    "tradition", "name", "street", "town", "remittance", "description", "reference", "bank", "bank_street", "bank_town",
+];
+
+fn searcher(directory: &str) -> Result<Searcher, Box<dyn Error>> {
     let mut lists = Vec::new();
     for names in LISTS {
         let files = names
@@ -35,47 +36,60 @@ fn main() -> Result<(), Box<dyn Error>> {
             files.iter().map(Vec::as_slice),
         ))?));
     }
-    let index = Index::new(lists);
-    let lookup = Lookup::new(&index);
-    let rows = read_columns(
-        &std::fs::read(payments)?,
-        ["tradition", "name", "street", "town", "remittance"],
-    )?;
-    let mut outcomes = BTreeMap::<&str, Vec<bool>>::new();
-    for [tradition, name, street, town, remittance] in
-        rows.iter().skip(usize::from(flags != ["--tuning"])).step_by(2)
-    {
-        let address = format!("{street} {town}");
-        let texts = [
-            ("remittance", TextKind::Name, remittance),
-            ("address", TextKind::Address, street),
-            ("address", TextKind::Address, town),
-            ("address", TextKind::Address, &address),
-            ("name", TextKind::Name, name),
-        ];
-        let first = texts.into_iter().find_map(|(field, kind, text)| {
-            let hit = lookup
-                .search(&index, kind, text, DEFAULT_THRESHOLD)
-                .into_iter()
-                .next()?;
-            Some(format!(
-                "{field} {} {}: {text} | {}",
-                hit.kind.name(),
-                hit.score,
-                hit.listed_name
-            ))
-        });
-        first.iter().for_each(|line| println!("  {line}"));
-        for group in [tradition, "all"] {
-            outcomes.entry(group).or_default().push(first.is_some());
+    let index = Arc::new(Index::new(lists));
+    let lookup = Arc::new(Lookup::new(&index));
+    Ok(Searcher::new(index, lookup, DEFAULT_THRESHOLD, [0; 16], 64 << 20))
+}
+
+/// The texts of a payment as a node screens them. The lines of an address are also searched together.
+fn texts(row: &[String; 10]) -> Vec<(&'static str, TextKind, String)> {
+    let mut texts = Vec::new();
+    for column in [1, 4, 5, 6, 7] {
+        texts.push((COLUMNS[column], TextKind::Name, row[column].clone()));
+    }
+    for (field, lines) in [("address", &row[2..4]), ("bank address", &row[8..10])] {
+        for text in lines.iter().cloned().chain([lines.join(" ")]) {
+            texts.push((field, TextKind::Address, text));
         }
     }
-    for (group, outcomes) in outcomes {
-        println!(
-            "{group}: {} of {} stopped",
-            outcomes.iter().filter(|it| **it).count(),
-            outcomes.len()
-        );
+    texts
+}
+
+fn main() -> Result<(), Box<dyn Error>> {
+    let arguments: Vec<String> = std::env::args().collect();
+    let [_, directory, payments, flags @ ..] = &arguments[..] else {
+        return Err("usage: false_alerts LISTS_DIR PAYMENTS_CSV [--hits]".into());
+    };
+    let searcher = searcher(directory)?;
+    let rows = read_columns(&std::fs::read(payments)?, COLUMNS)?;
+    let mut counts = BTreeMap::<String, usize>::new();
+    for row in &rows {
+        let mut causes = BTreeSet::new();
+        for (field, kind, text) in texts(row) {
+            let hits = searcher.search(kind, &text, &|| false).unwrap_or_default();
+            let Some(best) = hits.first() else { continue };
+            if flags == ["--hits"] {
+                let kind = best.kind.name();
+                println!("  {field} {kind} {}: {text} | {}", best.score, best.listed_name);
+            }
+            causes.insert("anything".to_owned());
+            let is_person = row[0] != "Companies";
+            let is_namesake = hits
+                .iter()
+                .any(|it| (it.kind == EntryKind::Individual) == is_person);
+            causes.extend(match field {
+                "name" if !is_namesake => ["name".to_owned(), "name, as another kind of party".to_owned()],
+                "name" => ["name".to_owned(), format!("name, {}", row[0])],
+                _ => ["another field".to_owned(), format!("another field, {field}")],
+            });
+        }
+        for cause in causes {
+            *counts.entry(cause).or_default() += 1;
+        }
+    }
+    for (cause, count) in counts {
+        let percent = 100.0 * count as f64 / rows.len() as f64;
+        println!("stopped by {cause}: {count} of {} ({percent:.2} %)", rows.len());
     }
     Ok(())
 }

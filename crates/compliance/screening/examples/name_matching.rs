@@ -2,11 +2,12 @@
 //!
 //! `docs/explanation/name-matching.md` describes the data and the layout of the directory. Rows with an even index
 //! are the tuning part, and the others are held out. `--errors` also prints the mistakes in the tuning part, and
-//! `--tuning` hides the held-out results.
+//! `--tuning` hides the held-out results. Further arguments select measurements by name.
 
 use rustix::time::{ClockId, clock_gettime};
 use screening::{
-    DEFAULT_THRESHOLD, Entry, EntryKind, Index, List, NAME_BYTES_MAX, compare, read_columns, read_list,
+    DEFAULT_THRESHOLD, Entry, EntryKind, Index, List, Lookup, NAME_BYTES_MAX, Searcher, TextKind, compare,
+    normalize, read_columns, read_list,
 };
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -18,6 +19,25 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 /// The name of each part, its first row, and the step to its next row.
 const PARTS: [(&str, usize, usize); 3] = [("tuning", 0, 2), ("held out", 1, 2), ("all", 0, 1)];
 
+type Measurement = fn(&Data) -> Result<()>;
+
+const MEASUREMENTS: [(&str, Measurement); 7] = [
+    ("pairs", measure_pairs),
+    ("queries", measure_queries),
+    ("forms", measure_forms),
+    ("legal-forms", measure_legal_forms),
+    ("organizations", measure_organizations),
+    ("thresholds", measure_strict_thresholds),
+    ("latency", measure_latency),
+];
+
+/// The legal forms that are taken from listed names, and put in their place. The list is independent of the matcher's.
+const LEGAL_FORMS: &str = "\
+    Ltd|Limited|LLC|L.L.C.|Inc.|Corp.|Corporation|Company|Co.|Co., Ltd.|Company Limited|PLC|LLP|GmbH|GmbH & Co. KG|AG|S.A.|SA|S.A.S.|SARL|\
+    S.A. de C.V.|S. de R.L. de C.V.|S.L.|S.r.l.|S.p.A.|Ltda.|Limitada|E.U.|S.C.|C.A.|S.A.C.|S. en C.|y Cia. S. en C.|y Cia. Ltda.|B.V.|N.V.|AB|\
+    A/S|Oy|Sp. z o.o.|s.r.o.|d.o.o.|Kft.|A.S.|Ltd. Sti.|OOO|OAO|ZAO|AO|PAO|JSC|OJSC|CJSC|PJSC|Joint Stock Company|Open Joint Stock Company|\
+    Limited Liability Company|FZE|FZCO|FZ-LLC|S.A.L.|Pte. Ltd.|Pty Ltd|Pvt. Ltd.|Sdn. Bhd.";
+
 struct Data {
     directory: PathBuf,
     prints_errors: bool,
@@ -28,7 +48,7 @@ fn main() -> Result<()> {
     let mut arguments = std::env::args().skip(1);
     let directory = arguments
         .next()
-        .ok_or("usage: name_matching DATA_DIR [--errors] [--tuning]")?
+        .ok_or("usage: name_matching DATA_DIR [--errors] [--tuning] [MEASUREMENT...]")?
         .into();
     let flags: Vec<String> = arguments.collect();
     let has_flag = |name| flags.iter().any(|flag| flag == name);
@@ -38,11 +58,13 @@ fn main() -> Result<()> {
         parts: if has_flag("--tuning") { &PARTS[..1] } else { &PARTS },
     };
     println!("threshold {DEFAULT_THRESHOLD}");
-    measure_pairs(&data)?;
-    measure_queries(&data)?;
-    measure_forms(&data)?;
-    measure_strict_thresholds(&data)?;
-    measure_latency(&data)
+    let runs_all = flags.iter().all(|flag| flag.starts_with("--"));
+    for (name, measure) in MEASUREMENTS {
+        if runs_all || has_flag(name) {
+            measure(&data)?;
+        }
+    }
+    Ok(())
 }
 
 impl Data {
@@ -214,6 +236,16 @@ fn field_forms(entry: &Entry, row: usize) -> Vec<(&'static str, String)> {
     forms
 }
 
+fn print_shares(part: &str, outcomes: BTreeMap<&str, Vec<bool>>) {
+    for (form, outcomes) in outcomes {
+        let (hits, count) = (outcomes.iter().filter(|is_hit| **is_hit).count(), outcomes.len());
+        println!(
+            "OFAC, {form}, {part}: {:.3} hit ({hits} of {count})",
+            hits as f64 / count as f64
+        );
+    }
+}
+
 fn measure_forms(data: &Data) -> Result<()> {
     let list = data.ofac()?;
     let index = Index::new([Arc::clone(&list)]);
@@ -245,13 +277,94 @@ fn measure_forms(data: &Data) -> Result<()> {
                 .or_default()
                 .push(!hits.is_empty());
         }
-        for (form, outcomes) in outcomes {
-            let (hits, count) = (outcomes.iter().filter(|is_hit| **is_hit).count(), outcomes.len());
-            println!(
-                "OFAC, {form}, {part}: {:.3} hit ({hits} of {count})",
-                hits as f64 / count as f64
-            );
+        print_shares(part, outcomes);
+    }
+    Ok(())
+}
+
+/// The name without the longest legal form at its end or, failing that, at its start.
+fn without_legal_form(name: &str) -> Option<String> {
+    let words: Vec<&str> = name.split(' ').collect();
+    let is_form = |words: &[&str]| {
+        let text = normalize(&words.concat());
+        LEGAL_FORMS.split('|').any(|form| normalize(form) == text)
+    };
+    let at_end = (1..words.len()).find(|at| is_form(&words[*at..]));
+    let at_start = || (1..words.len()).rfind(|at| is_form(&words[..*at]));
+    let rest = at_end
+        .map(|at| &words[..at])
+        .or_else(|| Some(&words[at_start()?..]))?;
+    Some(rest.join(" ").trim_end_matches(',').to_owned())
+}
+
+fn measure_legal_forms(data: &Data) -> Result<()> {
+    let list = data.ofac()?;
+    let index = Index::new([Arc::clone(&list)]);
+    let forms: Vec<&str> = LEGAL_FORMS.split('|').collect();
+    let entities = list.entries.iter().filter(|it| it.kind == EntryKind::Entity);
+    let companies =
+        Vec::from_iter(entities.filter_map(|it| Some((it, without_legal_form(&it.names[0].text)?))));
+    for &(part, first, step) in data.parts.iter().take(2) {
+        let mut outcomes = BTreeMap::<_, Vec<bool>>::new();
+        for (row, (entry, stem)) in companies.iter().enumerate().skip(first).step_by(step) {
+            let listed = &entry.names[0].text;
+            let others = forms.iter().cycle().skip(row / 2 % forms.len());
+            let mut others = others.filter(|form| !normalize(listed).ends_with(&normalize(form)));
+            let other = others.next().ok_or("no other legal form")?;
+            let leading = ["OOO", "JSC", "LLC", "PAO", "PT"][row / 2 % 5];
+            for (change, query) in [
+                ("another legal form", format!("{stem} {other}")),
+                ("a leading legal form", format!("{leading} {stem}")),
+                ("no legal form", stem.clone()),
+            ] {
+                let hits = index.search(&query, DEFAULT_THRESHOLD);
+                let is_found = hits.iter().any(|hit| hit.reference == entry.reference);
+                if !is_found {
+                    data.report_error(row, || format!("missed with {change}: {query} | {listed}"));
+                }
+                outcomes.entry(change).or_default().push(is_found);
+            }
         }
+        print_shares(part, outcomes);
+    }
+    Ok(())
+}
+
+/// Counts the clean personal names that hit a company, a ship or an aircraft, and times a node's search.
+fn measure_organizations(data: &Data) -> Result<()> {
+    let index = Arc::new(Index::new([data.ofac()?]));
+    let lookup = Arc::new(Lookup::new(&index));
+    let searcher = Searcher::new(index, lookup, DEFAULT_THRESHOLD, [0; 16], 64 << 20);
+    let names = data.clean_names()?;
+    for &(part, first, step) in data.parts.iter().take(2) {
+        let (mut outcomes, mut total_ms) = (BTreeMap::<_, Vec<bool>>::new(), 0.0);
+        for (row, name) in names.iter().enumerate().skip(first).step_by(step) {
+            let (hits, ms) = cpu_time_ms(|| {
+                searcher
+                    .search(TextKind::Name, name, &|| false)
+                    .unwrap_or_default()
+            });
+            let organization = hits.iter().find(|hit| hit.kind != EntryKind::Individual);
+            if let Some(hit) = organization {
+                data.report_error(row, || {
+                    format!(
+                        "{} at {}: {name} | {}",
+                        hit.kind.name(),
+                        hit.score,
+                        hit.listed_name
+                    )
+                });
+            }
+            for (label, is_hit) in [
+                ("clean name", !hits.is_empty()),
+                ("clean name as an organization", organization.is_some()),
+            ] {
+                outcomes.entry(label).or_default().push(is_hit);
+            }
+            total_ms += ms;
+        }
+        print_shares(part, outcomes);
+        println!("OFAC, clean names with a node's caches, {part}: CPU time {total_ms:.0} ms");
     }
     Ok(())
 }

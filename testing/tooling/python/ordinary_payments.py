@@ -1,7 +1,9 @@
-"""Prints 10,000 generated ordinary payments as CSV, for measuring the false alerts of screening: `ordinary_payments.py SEED`.
+"""Prints 10,000 generated ordinary payments as CSV, for measuring the false alerts of screening.
 
-Names, streets and towns come from Faker and Mimesis; see screening.in. The other texts are in ordinary_payments.toml. Even and odd
-seeds use different halves of those, so tune on an even seed and publish an odd one. Set PYTHONHASHSEED to get the same rows in every run.
+Usage: ordinary_payments.py tuning|held_out SEED
+
+Names, streets and towns come from Faker and Mimesis; see screening.in. The first argument chooses the other texts in
+ordinary_payments.toml. Set PYTHONHASHSEED to get the same rows in every run.
 """
 
 import csv
@@ -57,9 +59,9 @@ def person(tradition: str) -> str:
 class Texts:
     """Fills in the model-written texts."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, part: str, seed: int) -> None:
         tables = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
-        self.items = {kind: re.split(r"[|\n]", text.strip())[seed % 2 :: 2] for kind, text in tables.items()}
+        self.items = {kind: re.split(r"[|\n]", text.strip()) for kind, text in tables[part].items()}
         self.finance = Finance(seed=seed)
 
     def pick(self, kind: str, market: Faker) -> str:
@@ -88,10 +90,10 @@ def address(market: Faker) -> list[str]:
 
 
 def main() -> None:
-    seed = int(sys.argv[1])
+    part, seed = sys.argv[1], int(sys.argv[2])
     random.seed(seed)
     Faker.seed(seed)
-    texts, output = Texts(seed), csv.writer(sys.stdout)
+    texts, output = Texts(part, seed), csv.writer(sys.stdout)
     output.writerow(COLUMNS)
     for _ in range(10_000):
         market = faker(random.choice(MARKETS))

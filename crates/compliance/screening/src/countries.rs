@@ -29,6 +29,16 @@ pub fn canonical_place(text: &str) -> Option<String> {
     CODES.get(&folded).copied().or(territory).map(str::to_owned)
 }
 
+/// The two-letter code of a country's folded name. A code or a number is no name.
+pub(crate) fn country_named(folded: &str) -> Option<&'static str> {
+    CODES.get(folded).copied().filter(|_| folded.len() > 3)
+}
+
+/// Whether two capitals are the code of a country.
+pub(crate) fn is_country_code(letters: &str) -> bool {
+    CODES.contains_key(&letters.to_ascii_lowercase())
+}
+
 /// Results of [`canonical_place`], prepared for searching.
 #[derive(Debug, Default)]
 pub struct Places {

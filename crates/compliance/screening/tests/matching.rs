@@ -450,3 +450,135 @@ fn a_missing_surname_and_further_text_together_hide_nobody() {
         }
     }
 }
+
+#[test]
+fn another_legal_form_hides_no_company() {
+    let forms = [
+        "S.A. de C.V.",
+        "S. de R.L. de C.V.",
+        "y Cia. S. en C.",
+        "GmbH & Co. KG",
+        "FZ-LLC",
+        "S.L.",
+        "C.A.",
+        "Sp. z o.o.",
+        "Ltd",
+    ];
+    for listed in forms {
+        for other in forms.into_iter().chain([""]) {
+            assert_verdicts(
+                true,
+                &[(
+                    &format!("Quellmar Foods {other}"),
+                    &format!("Quellmar Foods, {listed}"),
+                )],
+            );
+        }
+    }
+}
+
+#[test]
+fn ordinary_words_and_personal_names_hit_no_organization() {
+    for (listed, kind, ordinary, hit) in [
+        (
+            "Amina",
+            "vessel",
+            "Dinner with Amina",
+            "Port dues of the tanker Amina",
+        ),
+        (
+            "Horizon",
+            "vessel",
+            "Horizon Immobilien S.r.l.",
+            "Horizon, Limassol",
+        ),
+        ("Hamoon", "vessel", "Hamann 376617", "Hamoon 376617"),
+        ("Sebastiano", "entity", "Sebastiano Renzi", "Sebastiano, Hamburg"),
+        (
+            "Valladares Ltda.",
+            "entity",
+            "Carmen Valladares Vargas",
+            "Valladares GmbH",
+        ),
+        (
+            "Gomez Marin Ltda.",
+            "entity",
+            "Marcela Maria Gomez",
+            "Gomez Marin",
+        ),
+        ("Jin Teng", "vessel", "桃子 近藤", "Jin Teng"),
+        (
+            "Lerma Trading S.A.",
+            "entity",
+            "Lerma 981206",
+            "Lerma Trading 981206",
+        ),
+        (
+            "Golden Resources Trading LLC",
+            "entity",
+            "Golden Trading LLC",
+            "Golden Resources Trading Ltd",
+        ),
+        ("OOO KBK Bank", "entity", "KBC Bank", "KBK Bank"),
+        (
+            "Agricultural Bank",
+            "entity",
+            "Agricultural Bank of China",
+            "Agricultural Bank of Iran",
+        ),
+        (
+            "Agricultural Bank",
+            "entity",
+            "China Agricultural Bank",
+            "China Agricultural Bank for Agricultural Bank",
+        ),
+        (
+            "Quellmar Front/Bangladesh",
+            "entity",
+            "Holiday in Bangladesh",
+            "Quellmar Front",
+        ),
+        (
+            "Foreign Trade Bank (FTB)",
+            "entity",
+            "Bank for Foreign Trade of Vietnam",
+            "Bank for Foreign Trade",
+        ),
+        (
+            "Korea United Development Bank",
+            "entity",
+            "Korea Development Bank",
+            "Korea United Development",
+        ),
+        (
+            "Islamic National Bank",
+            "entity",
+            "Abu Dhabi Islamic Bank",
+            "Abu Dhabi Islamic National Bank",
+        ),
+        ("HM", "entity", "Direct debit H&M 266644", "HM"),
+        ("AQI", "entity", "REF AN83I1AQI7", "REF 83 AQI"),
+        (
+            "ADF",
+            "entity",
+            "18e765b6-a416-4f7f-aa6d-562dc36adf13",
+            "18e765b6-a416-4f7f ADF",
+        ),
+        (
+            "Quintanar, Miguel Angel",
+            "individual",
+            "Dinner with Miguel Angel",
+            "Dinner with Miguel Quintanar",
+        ),
+        (
+            "Quintanar Bellozo, Jorge",
+            "individual",
+            "Calle de Jorge Quintanar 1",
+            "Jorge Quintanar, Calle Real 1",
+        ),
+    ] {
+        let index = index(&format!("name,kind,country\n\"{listed}\",{kind},Iran\n"));
+        assert_eq!(index.search(ordinary, DEFAULT_THRESHOLD), [], "{ordinary}");
+        assert_eq!(index.search(hit, DEFAULT_THRESHOLD).len(), 1, "{hit}");
+    }
+}

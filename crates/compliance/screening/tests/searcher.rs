@@ -97,7 +97,7 @@ fn the_results_of_the_reference_search_are_pinned() {
             });
         }
     }
-    assert_eq!(digest, 8_653_624_780_697_025_861);
+    assert_eq!(digest, 3_410_888_324_326_879_882);
 }
 
 #[test]

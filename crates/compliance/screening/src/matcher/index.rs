@@ -3,6 +3,7 @@
 //! The number of candidates is not capped: padding a name cannot push a match out of the results.
 
 use super::Hit;
+use super::context::Context;
 use super::listed_names::{EntryId, IndexedName, NameId, indexed_names, verbatim_names};
 use super::outline::Outline;
 use super::search::Search;
@@ -10,7 +11,7 @@ use super::shortlist::Shortlist;
 use super::terms::Terms;
 use super::verbatim::VerbatimNames;
 use crate::list::List;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The names of several lists, prepared for searching. It is immutable, so threads can share it.
@@ -104,12 +105,21 @@ impl Index {
         is_wanted: impl Fn(&Hit) -> bool,
         best: &mut BTreeMap<EntryId, Hit>,
     ) {
+        // A long text may repeat a name many times, and each judgment reads all of it.
+        let (context, mut judged) = (Context::new(text), BTreeSet::new());
         for found in self.verbatim.find(text, threshold) {
             let NameId { entry, position } = found.id;
-            if found.score < threshold || best.get(&entry).is_some_and(|hit| hit.score >= found.score) {
+            let known_score = best.get(&entry).map_or(0.0, |hit| hit.score);
+            if found.score < threshold
+                || found.score <= known_score
+                || !judged.insert((entry, position, found.score.to_bits()))
+            {
                 continue;
             }
-            let hit = self.hit(entry, position, found.score, found.explanation());
+            let hit = context.judge(self.hit(entry, position, found.score, found.explanation()));
+            if hit.score < threshold || hit.score <= known_score {
+                continue;
+            }
             if is_wanted(&hit) {
                 best.insert(entry, hit);
             }

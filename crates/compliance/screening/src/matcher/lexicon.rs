@@ -46,17 +46,21 @@ const GENERIC_WORDS: &str = "\
 const LEGAL_FORMS: &[&str] = &[
     "ltd, limited, llc, limited liability company, limited liability, ooo, gmbh, sarl, srl, ltda, limitada, \
      lda, bv, pty, pte, pvt, private limited, sdn bhd, oy, aps, kft, sro, doo, tov, wll, sp z oo, sp zoo, s de rl, \
+     s de rl de cv, srl de cv, sl, slu, eirl, eurl, sprl, bvba, ug, eood, ood, sia, uab, ltd sti, limited sirketi, \
+     spolka z ograniczona odpowiedzialnoscia, sociedad limitada, sociedad de responsabilidad limitada, \
      gesellschaft mit beschrankter haftung, obshchestvo s ogranichennoy otvetstvennostyu, \
      societe a responsabilite limitee, you xian gong si",
     "jsc, ojsc, cjsc, pjsc, pjs, ao, oao, zao, pao, plc, ag, sa, spa, nv, se, ab, as, asa, oyj, sas, sac, bhd, berhad, \
-     kk, pt, tbk, sal, sa de cv, joint stock company, open joint stock company, closed joint stock company, \
+     kk, pt, tbk, sal, sa de cv, sab de cv, sapi de cv, sau, sasu, saic, saog, psc, zrt, nyrt, ca, \
+     compania anonima, sociedad anonima de capital variable, spolka akcyjna, societa per azioni, joint stock company, open joint stock company, closed joint stock company, \
      public joint stock company, public limited company, aktiengesellschaft, societe anonyme, sociedad anonima, \
      anonim sirketi, kabushiki kaisha, aktsionernoe obshchestvo, otkrytoe aktsionernoe obshchestvo, \
      zakrytoe aktsionernoe obshchestvo, publichnoe aktsionernoe obshchestvo, inc, incorporated, corp, corporation",
-    "lp, llp, kg, ohg, limited partnership, limited liability partnership",
-    "fze, fzc, fzco, fzllc, dmcc, free zone establishment",
+    "lp, llp, kg, ohg, gmbh co kg, gmbh und co kg, sc, snc, scs, sca, s en c, s en cs, vof, limited partnership, \
+     limited liability partnership",
+    "fze, fzc, fzco, fzllc, fz llc, dmcc, free zone establishment, free zone company",
     "fgup, fsue, gup, federal state unitary enterprise, state unitary enterprise",
-    "co, company, cie, cia, compania, compagnie, kompaniya",
+    "co, company, cie, cia, y cia, e cia, et cie, compania, y compania, compagnie, kompaniya",
 ];
 
 /// The row of [`LEGAL_FORMS`] that is compatible with every other.
@@ -119,7 +123,9 @@ pub(super) struct Lexicon {
     very_common_consonants: HashSet<Sounds>,
     equivalents: HashMap<&'static str, u16>,
     /// The words and the row of each legal form, longest first.
-    pub legal_forms: Vec<(Vec<&'static str>, u16)>,
+    legal_forms: Vec<(Vec<&'static str>, u16)>,
+    /// The letters of each legal form, without its spaces.
+    joined_legal_forms: HashSet<String>,
     /// For each length of a word, the positions of the legal forms that can begin with it, and their first word's [`ends`].
     legal_forms_by_length: Vec<Vec<(u8, Ends)>>,
 }
@@ -157,6 +163,7 @@ impl Lexicon {
                 .map(|word| spelling(word).consonants())
                 .collect(),
             equivalents: tagged(EQUIVALENTS.split(',').zip(0..)).collect(),
+            joined_legal_forms: legal_forms.iter().map(|(form, _)| form.concat()).collect(),
             legal_forms_by_length: by_length(&legal_forms),
             legal_forms,
         }
@@ -169,6 +176,10 @@ impl Lexicon {
         forms
             .filter(move |(_, it)| it[0] == first || it[1] == last)
             .map(|(position, _)| &self.legal_forms[usize::from(*position)])
+    }
+
+    pub fn is_legal_form(&self, letters: &str) -> bool {
+        self.joined_legal_forms.contains(letters)
     }
 
     pub fn class(&self, word: &str) -> Option<Class> {

@@ -3,6 +3,7 @@
 use super::name::{Name, Token, tokenize};
 use super::surnames::GivenNames;
 use super::verbatim::VerbatimNames;
+use super::vocabulary::Uses;
 use super::words::{Reading, readings};
 use super::{Positions, range};
 use crate::list::{EntryKind, List};
@@ -91,10 +92,13 @@ pub(super) fn forms(text: &str, kind: EntryKind) -> Vec<Name> {
         texts.push(before.to_owned());
     }
     if text.contains('/') && text.split('/').all(|side| side.trim().len() >= 8) {
-        // The slash in "Import/Export Corporation" separates no names.
+        // The slash in "Import/Export Corporation" separates no names, and a country is none.
         let is_name = |side: &&str| {
             let tokens = tokenize(&readings(side)[0].1);
-            tokens.len() > 3 || !tokens.iter().all(Token::is_everyday)
+            tokens.len() > 3
+                || !tokens
+                    .iter()
+                    .all(|it| it.is_everyday() || it.uses.has(Uses::LARGE_PLACE))
         };
         texts.extend(text.split('/').take(4).filter(is_name).map(str::to_owned));
     }

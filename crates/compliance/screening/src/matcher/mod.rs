@@ -5,9 +5,10 @@
 //! charges for every difference that remains. `spans` and `boundary` choose the part of the query that is scored.
 //! `chance` rules out the matches that everyday words explain (`vocabulary`).
 //! Independently of all that, `verbatim` gives a minimum score to each listed name that the query contains.
+//! `context` limits both scores where the text means something else by an ordinary name.
 //! `shortlist` and `ceiling` skip the names and spans that cannot reach the threshold, and change no result.
 //!
-//! A score depends only on the two names and the entry's kind, and on the given names of the entry's own list
+//! A score depends only on the two names and the entry's kind and countries, and on the given names of the entry's own list
 //! (`surnames`).
 
 mod alignment;
@@ -15,6 +16,7 @@ mod bloom;
 mod boundary;
 mod ceiling;
 mod chance;
+mod context;
 mod explanation;
 mod footprint;
 mod index;
@@ -40,6 +42,7 @@ mod words;
 pub use index::Index;
 pub(crate) use shortlist::Shortlist;
 pub(crate) use verbatim::fold;
+pub(crate) use vocabulary::Uses;
 pub(crate) use words::{is_alphabetic, is_alphanumeric, separate};
 
 use crate::list::{Entry, EntryKind, List, ListedName, Source};

@@ -295,14 +295,9 @@ fn join_spaced_letters(mut words: &[Word]) -> Cow<'_, [Word]> {
         let length = if is_numeral { 1 } else { length };
         let (run, rest) = words.split_at(length);
         let word = concatenate(run, "");
-        let is_legal_form = || {
-            LEXICON
-                .legal_forms
-                .iter()
-                .any(|(form, _)| *form == [word.ascii.as_str()])
-        };
         // Initials precede a name, so two letters at the start are not "SA" or "AG".
-        let is_abbreviation = (length > 2 || length == 2 && !joined.is_empty()) && is_legal_form();
+        let is_abbreviation =
+            (length > 2 || length == 2 && !joined.is_empty()) && LEXICON.is_legal_form(&word.ascii);
         follows_spaced_word = length >= SPACED_LETTERS_MIN || follows_spaced_word && length > 1;
         if follows_spaced_word || is_abbreviation {
             joined.push(word);
@@ -314,18 +309,33 @@ fn join_spaced_letters(mut words: &[Word]) -> Cow<'_, [Word]> {
     joined.into()
 }
 
+/// How many of the first `words` spell a legal form. Its later parts may be dotted, as in "S.A. de C.V.".
+fn words_spelling(form: &[&str], words: &[Word]) -> Option<usize> {
+    let mut length = 0;
+    for expected in form {
+        let word = &words.get(length)?.ascii;
+        let is_mistyped =
+            || allows_typo(form, expected) && typing_error(expected.as_bytes(), word.as_bytes()).is_some();
+        let is_dotted = |letters: &[Word]| {
+            letters
+                .iter()
+                .map(|it| it.ascii.as_bytes())
+                .eq(expected.as_bytes().chunks(1))
+        };
+        length += match words.get(length..length + expected.len()) {
+            _ if word == expected || is_mistyped() => 1,
+            Some(letters) if length > 0 && is_dotted(letters) => letters.len(),
+            _ => return None,
+        };
+    }
+    Some(length)
+}
+
 /// The number of words and the row of the legal form that starts at `position`.
 fn legal_form_at(words: &[Word], position: usize) -> Option<(usize, u16)> {
     let find = |rest: &[Word]| {
         let mut candidates = LEXICON.legal_forms_near(&rest.first()?.ascii);
-        candidates.find_map(|(form, row)| {
-            let is_same = |(expected, word): (&&str, &Word)| {
-                **expected == word.ascii
-                    || allows_typo(form, expected)
-                        && typing_error(expected.as_bytes(), word.ascii.as_bytes()).is_some()
-            };
-            (form.len() <= rest.len() && form.iter().zip(rest).all(is_same)).then_some((form.len(), *row))
-        })
+        candidates.find_map(|(form, row)| Some((words_spelling(form, rest)?, *row)))
     };
     let (length, row) = find(&words[position..])?;
     let (word, rest) = (&words[position], &words[position + 1..]);

@@ -34,8 +34,10 @@ const PLACES: &str = "\
 
 #[rustfmt::skip]
 const STREET_PREFIXES: &[&str] = &[
-    "alameda", "av", "avda", "avenida", "avenue", "boulevard", "calle", "callejon", "camino", "carrera", "carretera", "chemin", "corso",
-    "jalan", "pasadizo", "pasaje", "paseo", "piazza", "plaza", "praca", "prospekt", "rambla", "rua", "rue", "strada", "travessa", "ulica", "ulitsa", "viale",
+    "acceso", "alameda", "aleja", "allee", "av", "avda", "avenida", "avenue", "bd", "boulevard", "bulevar", "calle", "callejon", "calzada",
+    "camino", "carrer", "carrera", "carretera", "chemin", "corso", "cours", "cuesta", "estrada", "glorieta", "impasse", "jalan", "largo",
+    "pasadizo", "pasaje", "paseo", "piazza", "piazzale", "plaza", "praca", "privada", "prospekt", "quai", "rambla", "rua", "rue", "strada",
+    "travesia", "travessa", "ulica", "ulitsa", "urbanizacion", "viale", "vicolo",
 ];
 #[rustfmt::skip]
 const STREET_SUFFIXES: &[&str] = &[

@@ -1,16 +1,18 @@
 //! Scores the listed names that share words with a query, in each reading and each part of the query.
 
 use super::alignment::{Alignment, Pair};
+use super::chance::ACRONYM_LETTERS_MAX;
+use super::context::Context;
 use super::explanation::explain;
 use super::layout::Layout;
 use super::listed_names::EntryId;
-use super::name::{Name, TOKENS_MAX, tokenize};
+use super::name::{Name, Role, TOKENS_MAX, tokenize};
 use super::outline::Outline;
 use super::score::{CONTRADICTION, Match};
 use super::shortlist::Shortlist;
 use super::spans::{EXTRA_TOKENS_MAX, best_match};
 use super::terms::{Link, QUERY_PARTS_MAX};
-use super::words::{Reading, readings};
+use super::words::{Reading, readings, without_codes};
 use super::{Hit, Index, Positions};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -35,15 +37,15 @@ pub(super) struct Search<'a> {
 impl Search<'_> {
     /// The best hit of each entry, or `None` if the search was cancelled.
     pub fn run(&self, text: &str) -> Option<BTreeMap<EntryId, Hit>> {
-        let mut best = BTreeMap::new();
-        for (reading, words) in readings(text) {
+        let (mut best, context) = (BTreeMap::new(), Context::new(text));
+        for (reading, words) in readings(&without_codes(text)) {
             let (mut tokens, mut start) = (tokenize(&words), 0);
             while start + TOKENS_MAX < tokens.len() {
                 let part = Name::new(tokens[start..][..TOKENS_MAX].to_vec());
-                start += TOKENS_MAX - self.search_part(&part, reading, &mut best)?;
+                start += TOKENS_MAX - self.search_part(&part, reading, &context, &mut best)?;
             }
             tokens.drain(..start);
-            self.search_part(&Name::new(tokens), reading, &mut best)?;
+            self.search_part(&Name::new(tokens), reading, &context, &mut best)?;
         }
         Some(best)
     }
@@ -65,11 +67,15 @@ impl Search<'_> {
         &self,
         query: &Name,
         reading: Reading,
+        context: &Context<'_>,
         best: &mut BTreeMap<EntryId, Hit>,
     ) -> Option<usize> {
         let (index, query_outline) = (self.index, Outline::new(query));
         let (mut overlap, mut pairs) = (OVERLAP, Vec::new());
         let layout = LazyCell::new(|| Layout::new(query));
+        // The letters between the digits of a code spell many acronyms.
+        let is_split_at_digits =
+            reading == Reading::Separated && query.with_role(|it| it == Role::Number) != 0;
         let links = self.links(query, &query_outline);
         for (count, links) in links.chunk_by(|left, right| left.name == right.name).enumerate() {
             if count % CANDIDATES_PER_CHECK == 0 && (self.is_cancelled)() {
@@ -79,6 +85,11 @@ impl Search<'_> {
             let (listed, outline) = (&index.names[id], &index.outlines[id]);
             let linked = links.iter().fold(0, |set, link| set | link.pair.listed);
             if self.threshold > 1.0 - CONTRADICTION && !query_outline.may_match(outline, linked) {
+                continue;
+            }
+            if is_split_at_digits
+                && matches!(&listed.name.tokens[..], [it] if it.spelling.text.len() <= ACRONYM_LETTERS_MAX)
+            {
                 continue;
             }
             let known_score = best.get(&listed.entry).map_or(0.0, |hit| hit.score);
@@ -103,13 +114,15 @@ impl Search<'_> {
                 continue;
             };
             // A threshold that is not a number lets every match through, rather than none.
-            if score < self.threshold || score <= known_score {
+            let is_too_low = |score| score < self.threshold || score <= known_score;
+            if is_too_low(score) {
                 continue;
             }
-            best.insert(
-                listed.entry,
-                index.hit(listed.entry, listed.position, score, explain(&found, reading)),
-            );
+            let hit =
+                context.judge(index.hit(listed.entry, listed.position, score, explain(&found, reading)));
+            if !is_too_low(hit.score) {
+                best.insert(listed.entry, hit);
+            }
         }
         Some(overlap)
     }

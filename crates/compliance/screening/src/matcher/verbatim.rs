@@ -16,7 +16,7 @@ use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
 /// The score of a name that may be there by chance, such as the ship Anna in "Anna Schmidt".
-const AMBIGUOUS: f32 = 0.79;
+pub(super) const AMBIGUOUS: f32 = 0.79;
 /// The same for a name inside a longer word, such as Anna in "Hannah".
 const AMBIGUOUS_ATTACHED: f32 = 0.71;
 /// The fewest letters that rule out chance, by the number of attached ends.
@@ -27,7 +27,7 @@ const ATTACHED_LETTERS_MIN: usize = 3;
 const SHORT_BYTES_MAX: usize = 6;
 /// A name of this length is not there by chance, even if one of its ends lies inside a known word.
 const LONG_BYTES_MIN: usize = 14;
-const SHIP_WORDS: [&str; 11] = [
+pub(super) const SHIP_WORDS: [&str; 11] = [
     "aircraft", "bunker", "charter", "freight", "imo", "mt", "mv", "ship", "tanker", "vessel", "voyage",
 ];
 /// How many letters a Chinese or Korean syllable counts as.
@@ -90,7 +90,7 @@ impl<T> Pattern<T> {
             only_word(&self.folded).map(Uses::of).unwrap_or_default(),
             Uses::of(word),
         );
-        let is_legal_form = |word: &str| LEXICON.legal_forms.iter().any(|(form, _)| *form == [word]);
+        let is_legal_form = |word: &str| LEXICON.is_legal_form(word);
         match LEXICON.class(word) {
             _ if SHIP_WORDS.contains(&word) || other.has(Uses::LARGE_PLACE) => false,
             Some(Class::Payment | Class::Particle) => false,

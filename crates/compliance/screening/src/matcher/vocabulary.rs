@@ -10,7 +10,7 @@ const FLAGS: &str = "gswpGSWPnf";
 
 /// What a word is known as. An unknown word has no use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Uses(u16);
+pub(crate) struct Uses(u16);
 
 /// The words lie within the table, which saves a cache miss.
 static TABLE: LazyLock<HashMap<SmolStr, Uses>> = LazyLock::new(|| {

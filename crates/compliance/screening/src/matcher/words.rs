@@ -3,6 +3,7 @@
 use super::places::detach_places;
 use any_ascii::any_ascii_char;
 use smol_str::{SmolStr, StrExt};
+use std::borrow::Cow;
 use std::ops::RangeInclusive;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
@@ -57,6 +58,9 @@ pub(super) struct Place {
 const GREEK_AND_CYRILLIC: RangeInclusive<char> = '\u{370}'..='\u{52f}';
 const HANGUL: RangeInclusive<char> = '\u{ac00}'..='\u{d7a3}';
 
+/// The fewest characters of a UUID, a hash or a similar code.
+const CODE_CHARS_MIN: usize = 12;
+
 const LOOKALIKES: [(&str, &str); 3] = [
     ("АВЕКМНОРСТУХІЈЅԚԜҮҺӀ", "ABEKMHOPCTYXIJSQWYHI"),
     ("аеорсухіјѕԁһԛԝӏүкмтнвпгь", "aeopcyxijsdhqwlykmthbnrb"),
@@ -90,6 +94,27 @@ const CONSONANTAL_LETTERS: &[(&str, &str)] = &[
     ("צץ", "ts"),
     ("ء", ""),
 ];
+
+/// Replaces the letters of each long hexadecimal code with zeros, because they often spell a short name.
+pub(super) fn without_codes(text: &str) -> Cow<'_, str> {
+    let (mut result, mut start) = (Cow::Borrowed(text), 0);
+    for run in text.as_bytes().split(|it| !it.is_ascii_hexdigit() && *it != b'-') {
+        let end = start + run.len();
+        let is_code = run.len() >= CODE_CHARS_MIN
+            && run
+                .chunk_by(|left, right| left.is_ascii_alphabetic() == right.is_ascii_alphabetic())
+                .count()
+                > 3
+            && !text[..start].ends_with(is_alphabetic)
+            && !text[end..].starts_with(is_alphabetic);
+        if is_code {
+            let digits = text[start..end].replace(is_alphabetic, "0");
+            result.to_mut().replace_range(start..end, &digits);
+        }
+        start = end + 1;
+    }
+    result
+}
 
 /// The words of each distinct reading of `text`, with the plain reading first.
 pub(super) fn readings(text: &str) -> Vec<(Reading, Vec<Word>)> {

@@ -1,5 +1,7 @@
 //! BICs and account numbers: the form in which they are compared, and how publishers mention them in remarks.
 
+use crate::countries::is_country_code;
+use crate::matcher::Uses;
 use std::borrow::Cow;
 
 /// The length of a BIC without its branch code.
@@ -8,6 +10,9 @@ pub(crate) const BIC_CHARS: usize = 8;
 const IBAN_GROUPS_MAX: usize = 9;
 /// A shorter number after the word "account" is more likely a year or a count.
 const MENTIONED_ACCOUNT_CHARS_MIN: usize = 6;
+
+/// The lengths of the addresses of digital currency wallets.
+const WALLET_CHARS: std::ops::RangeInclusive<usize> = 26..=110;
 
 /// Upper-case letters and digits, without leading zeros, the label `IBAN` or a BIC's head office code `XXX`.
 pub(crate) fn canonical(text: &str) -> Cow<'_, str> {
@@ -72,6 +77,27 @@ pub(crate) fn is_label(text: &str) -> bool {
         || text
             .split(|it: char| !it.is_alphabetic())
             .any(|word| ["swift", "bic", "swiftbic", "iban", "account"].contains(&word))
+}
+
+/// The words that have the shape of a BIC and a country's code in it, and are no known words.
+pub(crate) fn bics_in(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|it: char| !it.is_alphanumeric()).filter(|word| {
+        is_bic(word)
+            && !has_digit(&word[..4])
+            && is_country_code(&word[4..6])
+            && !Uses::of(&word.to_ascii_lowercase()).has(Uses::ANY)
+    })
+}
+
+/// The long words of digits and mixed-case or lower-case letters, which are the addresses of wallets.
+pub(crate) fn wallets_in(remark: &str) -> impl Iterator<Item = &str> {
+    let words = remark.split(|it: char| it.is_whitespace() || ":;,()".contains(it));
+    words.map(|word| word.trim_end_matches('.')).filter(|word| {
+        WALLET_CHARS.contains(&word.len())
+            && word.bytes().all(|it| it.is_ascii_alphanumeric())
+            && has_digit(word)
+            && !is_code(word)
+    })
 }
 
 /// The valid IBANs in a remark, and the BICs and account numbers that follow a label.

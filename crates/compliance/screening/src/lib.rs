@@ -16,11 +16,11 @@
 //!
 //! # File map
 //!
-//! - A reader for each publisher: `readers/`. Size limits: this file.
+//! - A reader for each publisher: `readers/`. The fields that they ignore: `readers/ignored.rs`. Size limits: this file.
 //! - The default threshold: `matcher/mod.rs`. The score's costs: `matcher/score.rs`.
 //! - Word weights: `matcher/name.rs`. Spelling distance: `matcher/spelling.rs`.
 //! - Transliteration and disguises: `matcher/words.rs`. Titles and legal forms: `matcher/lexicon.rs`.
-//! - Candidates: `matcher/shortlist.rs`. Chance matches: `matcher/chance.rs`.
+//! - Candidates: `matcher/shortlist.rs`. Chance matches: `matcher/chance.rs` and `matcher/context.rs`.
 //! - Explanations: `matcher/explanation.rs`.
 //! - Dates of birth: `birth.rs`. Countries: `countries.rs`. Bank codes and account numbers: `identifier.rs`.
 
@@ -63,10 +63,6 @@ pub const LIST_NAMES_MAX: usize = 500_000;
 const READING_BYTES_MAX: usize = 1 << 30;
 /// The longest name that a file may contain. Callers of [`Index::search`] should refuse longer names.
 pub const NAME_BYTES_MAX: usize = 4096;
-
-/// The warning for a list that is imported after [`List::drop_details`].
-pub const DETAILS_DROPPED: &str = "BICs, account numbers, dates of birth and countries are left out; import the list \
-                                   again once rules version 9 is active";
 
 /// The entry point for fuzzers. It reads `bytes` as a list file and as a stored list.
 ///

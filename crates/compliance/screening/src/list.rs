@@ -102,13 +102,6 @@ impl List {
                 .any(|entry| entry.details != Details::default())
     }
 
-    /// Removes the details, which the first version of the stored form cannot hold.
-    pub fn drop_details(&mut self) {
-        for entry in &mut self.entries {
-            entry.details = Details::default();
-        }
-    }
-
     /// Makes this the own list called `name`. An own list may be kept in the layout of [`Source::UsCsl`].
     ///
     /// # Errors

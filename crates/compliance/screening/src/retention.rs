@@ -1,13 +1,13 @@
 //! Keeps the names in force that a new edition has removed. They are stored as further entries after the edition's own.
 
-use crate::{Entry, List};
+use crate::{Entry, List, birth};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::Hash;
 
 impl List {
     /// The entries whose dates of birth would dismiss more namesakes in `successor`.
     pub fn entries_redated_by(&self, successor: &Self) -> Vec<Entry> {
-        // The positions of the entries that have a name, and of those that have a date or none.
+        // The positions of the entries that have a name, and of those that have a date, or none that dismisses anybody.
         let mut by_name = HashMap::<String, BTreeSet<usize>>::new();
         let mut by_date = HashMap::<Option<&String>, BTreeSet<usize>>::new();
         for (position, entry) in successor.entries.iter().enumerate() {
@@ -18,7 +18,8 @@ impl List {
                     .insert(position);
             }
             let dates = &entry.details.dates_of_birth;
-            for date in dates.iter().map(Some).chain(dates.is_empty().then_some(None)) {
+            let dismisses_nobody = birth::possible_years(dates).is_none();
+            for date in dates.iter().map(Some).chain(dismisses_nobody.then_some(None)) {
                 by_date.entry(date).or_default().insert(position);
             }
         }

@@ -1,3 +1,4 @@
+use crate::samples::{EU_XML, UK_XML, UN};
 use screening::TextKind::{Address, Identifier, Name, Place};
 use screening::{BirthDate, Index, Places, canonical_place, read_list};
 use std::sync::Arc;
@@ -40,6 +41,13 @@ fn only_a_clearly_different_date_of_birth_rules_a_person_out() {
         ("1974", true),
         ("00/00/1976", false),
         ("circa 07 Jul 1977", false),
+        ("circa 1950", false),
+        ("ca. 1950", false),
+        ("~1950", false),
+        ("1940 to 1945", false),
+        ("1940-1945", false),
+        ("1954;1940 to 1945", false),
+        ("dd/mm/1950", true),
         ("1960 to 1990", false),
         ("1960;1990", false),
         ("1954;unclear", false),
@@ -60,6 +68,86 @@ fn only_a_clearly_different_date_of_birth_rules_a_person_out() {
         ["1900-01-01", "1970-01-01", "15-06-1980", "1980"].map(BirthDate::parse),
         [None; 4]
     );
+}
+
+#[test]
+fn ranges_and_estimates_are_read_in_each_format() {
+    let eu = |attributes: &str| {
+        EU_XML.replace(
+            "</sanctionEntity>",
+            &format!("<birthdate year='1966'/><birthdate {attributes}/></sanctionEntity>"),
+        )
+    };
+    let eu_csv = |cells: &str| {
+        format!(
+            "Entity_LogicalId;Entity_SubjectType;NameAlias_WholeName;BirthDate_Year;BirthDate_YearRangeFrom;\
+             BirthDate_YearRangeTo;BirthDate_Circa\n5;P;Orlo Vantrek;{cells}\n"
+        )
+    };
+    let un = |content: &str| {
+        UN.replace(
+            "</INDIVIDUAL>",
+            &format!("<INDIVIDUAL_DATE_OF_BIRTH>{content}</INDIVIDUAL_DATE_OF_BIRTH></INDIVIDUAL>"),
+        )
+    };
+    let uk = |date: &str, remark: &str| {
+        let details = format!(
+            "<OtherInformation>{remark}</OtherInformation>\
+             <IndividualDetails><Individual><DOBs><DOB>{date}</DOB></DOBs></Individual></IndividualDetails></Designation>"
+        );
+        UK_XML
+            .replace(">Ship<", ">Individual<")
+            .replace("QUELLMAR", "Orlo Vantrek")
+            .replace("</Designation>", &details)
+    };
+    for (file, dates, is_ruled_out) in [
+        (eu("year='1967' circa='false'"), "1966;1967", true),
+        (
+            eu("yearRangeFrom='1958' yearRangeTo='1964'"),
+            "1966;1958 to 1964",
+            false,
+        ),
+        (eu("yearRangeFrom='1958'"), "1966;after 1958", false),
+        (eu("year='1958' circa='true'"), "1966;circa 1958", false),
+        (eu_csv("1966;;;NO"), "1966", true),
+        (eu_csv(";1958;1964;YES"), "circa 1958 to 1964", false),
+        (
+            un("<FROM_YEAR>1958</FROM_YEAR><TO_YEAR>1964</TO_YEAR>"),
+            "1958 to 1964",
+            false,
+        ),
+        (
+            un("<YEAR>1958</YEAR><NOTE>Approximately</NOTE>"),
+            "1958;approximate",
+            false,
+        ),
+        (
+            uk("02/03/1958", "DOB is approximate."),
+            "02/03/1958;approximate",
+            false,
+        ),
+        (
+            uk("02/03/1958", "Has a passport as Heron, born 4 May 1981."),
+            "02/03/1958;1981",
+            false,
+        ),
+        (uk("", "His father was born in 1930."), "", false),
+    ] {
+        let hits = Index::new([Arc::new(read_list(&[file.as_bytes()]).unwrap())]).search("Orlo Vantrek", 1.0);
+        assert_eq!(hits[0].dates_of_birth.join(";"), dates);
+        assert_eq!(
+            BirthDate::parse("1980-06-15").unwrap().rules_out(&hits[0]),
+            is_ruled_out,
+            "{dates}"
+        );
+    }
+}
+
+#[test]
+fn a_date_that_becomes_an_estimate_dismisses_no_more_people() {
+    let read = |date: &str| read_list(&[format!("name,dob\nOrlo Vantrek,{date}\n").as_bytes()]).unwrap();
+    assert_eq!(read("1958").entries_redated_by(&read("circa 1958")), []);
+    assert_eq!(read("circa 1958").entries_redated_by(&read("1958")).len(), 1);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! What lists say besides names, and how identifiers and addresses are screened.
 
 use crate::samples::*;
-use screening::{DEFAULT_THRESHOLD, Index, List, Lookup, Source, TextKind, read_list_with_warnings};
+use screening::{DEFAULT_THRESHOLD, Details, Index, List, Lookup, Source, TextKind, read_list_with_warnings};
 use std::sync::Arc;
 
 fn read(text: &str) -> (List, Vec<String>) {
@@ -106,7 +106,7 @@ fn every_column_is_read_or_reported() {
 fn a_list_without_its_details_has_the_first_stored_form() {
     let (mut list, _) = read("name,bic,dob,country\nAb,QUELDEFF,1970,KZ\n");
     let mut plain = list.clone();
-    plain.drop_details();
+    plain.entries[0].details = Details::default();
     assert_eq!(plain.encode(), b"SQSL\x01\x06custom\0\x01\x02ab\0\x01\x02Ab\0\0");
     assert_eq!(list.removed_by(&plain), ["QUELDEFF"]);
     assert!(list.rename(Source::Un).is_err());
@@ -152,18 +152,84 @@ fn a_us_name_is_found_without_its_clause_and_by_its_acronym() {
 }
 
 #[test]
-fn what_is_not_read_from_a_publishers_list_is_reported() {
+fn only_a_new_field_of_a_publishers_list_is_reported() {
     for (file, from, to, expected) in [
         (OFSI, "\n", ",Extra\n", "Extra"),
-        (UK_CSV, "OFSI Group ID", "Extra", "Extra"),
+        (UK_CSV, "\n", ",Extra\n", "Extra"),
         (EU_CSV, "\n", ";Extra\n", "Extra"),
-        (SDN, "\"NORTH\",-0- ", "\"NORTH\",Dr", "Title"),
-        (UN, "</ENTITY>", "<X>1</X></ENTITY>", "ENTITY/X"),
+        (
+            EU_CSV,
+            ";NameAlias_WholeName\n04/03/2031;5;EU.1.2;P;NORTH;Orlo Vantrek\n04/03/2031;5;EU.1.2;P;NORTH;\n",
+            ";NameAlias_WholeName;Address_City;Address_X\n;5;;P;;Orlo;Ulm;1\n",
+            "Address_X",
+        ),
+        (
+            "source,entity_number,name,alt_names,title\nEL,,Orlo,,Dr\n",
+            "\n",
+            ",Extra\n",
+            "Extra",
+        ),
+        (UN, "</ENTITY>", "<DATAID>1</DATAID><X>1</X></ENTITY>", "ENTITY/X"),
+        (
+            UN,
+            "</ENTITIES>",
+            "</ENTITIES><SHIP><NAME>Heron</NAME></SHIP>",
+            "SHIP/NAME",
+        ),
         (UK_XML, "</Name>", "<X>1</X></Name>", "Name/X"),
-        (OFAC_XML, "<uid>8</uid>", "<X>1</X>", "aka/X"),
+        (OFAC_XML, "</aka>", "<X>1</X></aka>", "aka/X"),
         (EU_XML, "<nameAlias", "<nameAlias x='1'", "nameAlias/x"),
     ] {
         let warnings = read(&file.replace(from, to)).1.concat();
         assert!(warnings.ends_with(&format!(": {expected:?}")), "{warnings}");
+    }
+    for file in ALL.into_iter().filter(|it| *it != OFSI) {
+        assert_eq!(read(file).1, [""; 0], "{file}");
+    }
+}
+
+#[test]
+fn a_bic_is_found_among_registration_numbers() {
+    let uk = |numbers: &str| {
+        let element = format!(
+            "<EntityDetails><Entity><BusinessRegistrationNumbers><BusinessRegistrationNumber>{numbers}\
+             </BusinessRegistrationNumber></BusinessRegistrationNumbers></Entity></EntityDetails></Designation>"
+        );
+        let header = "Unique ID,Name 6,Name 1,Name 2,Name 3,Name 4,Name 5,Designation Type,Business registration number (s)";
+        [
+            UK_XML
+                .replace(">Ship<", ">Entity<")
+                .replace("</Designation>", &element),
+            format!("{header}\nN1,QUELLMAR,,,,,,Entity,\"{numbers}\"\n"),
+        ]
+    };
+    let eu = |number: &str, remark: &str| {
+        let element = format!(
+            "<identification identificationTypeCode='other' number='{number}'><remark>{remark}</remark></identification></sanctionEntity>"
+        );
+        let header = "Entity_LogicalId;Entity_SubjectType;NameAlias_WholeName;Identification_TypeCode;Identification_Number;Identification_Remark";
+        [
+            EU_XML.replace("</sanctionEntity>", &element),
+            format!("{header}\n5;P;Orlo;other;{number};{remark}\n"),
+        ]
+    };
+    for (files, expected) in [
+        (uk("SWIFT/BIC: QUELDEFF"), "QUELDEFF"),
+        (uk("(1) INN 7710137066 (2) QUELDEFFXXX (SWIFT)"), "QUELDEFF"),
+        (uk("QUELDEFF, QUELGB2L"), "QUELDEFF QUELGB2L"),
+        (uk("REGISTER 1027739051009, QUELQQFF"), ""),
+        (
+            uk("ETH: 0x00a1b2c3d4e5f60718293a4b5c6d7e8f90a1b2c3."),
+            "X00A1B2C3D4E5F60718293A4B5C6D7E8F90A1B2C3",
+        ),
+        (eu("QUELDEFF", "(SWIFT code)"), "QUELDEFF"),
+        (eu("40702810", "bank account"), "40702810"),
+        (eu("7710137066", "tax number"), ""),
+    ] {
+        for file in files {
+            let (list, warnings) = read(&file);
+            assert_eq!(list.entries[0].details.identifiers.join(" "), expected, "{file}");
+            assert!(warnings.is_empty(), "{warnings:?}");
+        }
     }
 }

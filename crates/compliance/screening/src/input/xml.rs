@@ -19,6 +19,9 @@ const TOKEN_BYTES_MAX: usize = 4 << 20;
 /// How many distinct fields are tracked for the report of unread ones.
 const FIELDS_MAX: usize = 1_000;
 
+/// The name of an element, and that of one of its attributes or children.
+pub(crate) type Field = (String, String);
+
 /// A text that remembers whether a reader asked for it.
 #[derive(Default)]
 struct Value {
@@ -68,11 +71,13 @@ impl Element {
         self.children(name).next().map_or("", Element::text)
     }
 
-    fn note_fields(&self, fields: &mut BTreeMap<String, bool>) {
+    fn note_fields(&self, fields: &mut BTreeMap<Field, bool>) {
         let attributes = self.attributes.iter().map(|(name, value)| (name, value));
         for (name, value) in attributes.chain(self.children.iter().map(|it| (&it.name, &it.text))) {
             if !value.text.trim().is_empty() && fields.len() < FIELDS_MAX {
-                *fields.entry(format!("{:.64}/{name:.64}", self.name)).or_default() |= value.is_read.get();
+                *fields
+                    .entry((format!("{:.64}", self.name), format!("{name:.64}")))
+                    .or_default() |= value.is_read.get();
             }
         }
         self.children.iter().for_each(|child| child.note_fields(fields));
@@ -92,8 +97,8 @@ pub(crate) struct Document<'a> {
     rest: &'a [u8],
     reader: Reader<&'a [u8]>,
     pub root: Element,
-    /// The fields of records that have values, as `parent/name`, and whether any value was read.
-    fields: BTreeMap<String, bool>,
+    /// The fields that have values, and whether any value was read.
+    fields: BTreeMap<Field, bool>,
 }
 
 impl<'a> Document<'a> {
@@ -124,7 +129,7 @@ impl<'a> Document<'a> {
         &mut self,
         records: &[&str],
         mut visit: impl FnMut(&Element) -> Result<(), ListError>,
-    ) -> Result<Element, ListError> {
+    ) -> Result<&Element, ListError> {
         let mut current = std::mem::take(&mut self.root);
         // Each open ancestor, with what was held when its open child started.
         let mut ancestors: Vec<(Element, Held)> = Vec::new();
@@ -149,7 +154,9 @@ impl<'a> Document<'a> {
                 }
                 Event::End(_) => {
                     let Some((parent, held_before)) = ancestors.pop() else {
-                        return self.require_end().map(|()| current);
+                        self.require_end()?;
+                        self.root = current;
+                        return Ok(&self.root);
                     };
                     let closed = std::mem::replace(&mut current, parent);
                     if records.contains(&closed.name.as_str()) {
@@ -185,10 +192,11 @@ impl<'a> Document<'a> {
         }
     }
 
-    /// The quoted names of the fields that no visit of a record has read.
-    pub fn unread_fields(&self) -> Vec<String> {
-        let unread = self.fields.iter().filter(|(_, is_read)| !**is_read);
-        unread.map(|(name, _)| format!("{name:?}")).collect()
+    /// The fields that were never read, within the records or outside them.
+    pub fn unread_fields(mut self) -> Vec<Field> {
+        self.root.note_fields(&mut self.fields);
+        let unread = self.fields.into_iter().filter(|(_, is_read)| !is_read);
+        unread.map(|(field, _)| field).collect()
     }
 
     fn require_end(&mut self) -> Result<(), ListError> {
@@ -228,8 +236,8 @@ impl<'a> Document<'a> {
             name: local_name(start.name().0),
             ..Element::default()
         };
-        for attribute in start.attributes() {
-            if element.attributes.len() == ATTRIBUTES_MAX {
+        for (count, attribute) in start.attributes().enumerate() {
+            if count == ATTRIBUTES_MAX {
                 let message = format!("an element has more than {ATTRIBUTES_MAX} attributes");
                 return Err(self.locate(ListError::TooLarge(message)));
             }
@@ -237,6 +245,10 @@ impl<'a> Document<'a> {
             let value = attribute
                 .normalized_value(XmlVersion::Implicit1_0)
                 .map_err(|error| self.malformed(&error))?;
+            // Namespaces and schemas are no data.
+            if matches!(attribute.key.0.split(':').next(), Some("xmlns" | "xsi")) {
+                continue;
+            }
             element.attributes.push((
                 local_name(attribute.key.0),
                 Value {

@@ -2,9 +2,9 @@
 
 use crate::error::{ListError, quoted};
 use crate::list::{Details, Entry, EntryKind, List, ListedName, Source};
-use crate::{LIST_NAMES_MAX, NAME_BYTES_MAX, READING_BYTES_MAX, identifier};
+use crate::{LIST_NAMES_MAX, NAME_BYTES_MAX, READING_BYTES_MAX, birth, identifier};
 use std::cell::Cell;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasher;
 use std::rc::Rc;
 
@@ -82,6 +82,8 @@ impl NameType {
 pub(super) struct EntryBuilder {
     entry: Entry,
     primary_position: Option<usize>,
+    /// What remarks say about the birth.
+    remarked_births: BTreeSet<String>,
     index: ValueIndex,
     totals: Rc<Totals>,
 }
@@ -116,6 +118,21 @@ impl EntryBuilder {
         self.add("born", date, |entry| &mut entry.details.dates_of_birth)
     }
 
+    /// Adds a date or a year, and a range of years. Any part may be empty.
+    pub fn birth(&mut self, date: &str, [from, to]: [&str; 2], is_estimate: bool) -> Result<(), ListError> {
+        let range = match [from, to] {
+            ["", ""] => String::new(),
+            [_, ""] => format!("after {from}"),
+            ["", _] => format!("before {to}"),
+            _ => format!("{from} to {to}"),
+        };
+        let prefix = if is_estimate { "circa " } else { "" };
+        [date, &range]
+            .into_iter()
+            .filter(|it| !it.is_empty())
+            .try_for_each(|it| self.born(&format!("{prefix}{it}")))
+    }
+
     pub fn country(&mut self, country: &str) -> Result<(), ListError> {
         if country.eq_ignore_ascii_case("unknown") {
             return Ok(());
@@ -136,8 +153,17 @@ impl EntryBuilder {
     pub fn document(&mut self, label: &str, number: &str) -> Result<(), ListError> {
         if identifier::is_label(label) && number != label {
             self.document_number(number)?;
+            identifier::bics_in(number).try_for_each(|it| self.identifier(it))?;
         }
-        Ok(())
+        self.remark(number)
+    }
+
+    /// Adds the BICs that a publisher files, with or without a label, among an organization's registration numbers.
+    pub fn registration(&mut self, numbers: &str) -> Result<(), ListError> {
+        if self.entry.kind == EntryKind::Entity {
+            identifier::bics_in(numbers).try_for_each(|it| self.identifier(it))?;
+        }
+        self.remark(numbers)
     }
 
     pub fn document_number(&mut self, number: &str) -> Result<(), ListError> {
@@ -148,11 +174,35 @@ impl EntryBuilder {
         Ok(())
     }
 
-    /// Adds the BICs and account numbers that a free text mentions.
+    /// Adds the BICs and account numbers that a free text mentions, and notes what it says about a person's birth.
     pub fn remark(&mut self, text: &str) -> Result<(), ListError> {
+        if self.entry.kind == EntryKind::Individual {
+            for mention in birth::mentioned_in(text) {
+                let bytes = VALUE_BYTES + mention.len();
+                if self.remarked_births.insert(mention) {
+                    self.totals.add(0, bytes)?;
+                }
+            }
+        }
         identifier::mentioned_in(text)
             .iter()
+            .map(String::as_str)
+            .chain(identifier::wallets_in(text))
             .try_for_each(|it| self.identifier(it))
+    }
+
+    fn finish(mut self) -> Entry {
+        if let Some(position) = self.primary_position {
+            self.entry.names[..=position].rotate_right(1);
+        }
+        // A remark may be about a relative, so it only adds to dates. As the only date, it would dismiss the listed person.
+        let dates = &mut self.entry.details.dates_of_birth;
+        if birth::possible_years(dates).is_some() {
+            self.remarked_births
+                .retain(|mention| !dates.iter().any(|it| it.contains(mention)));
+            dates.extend(self.remarked_births);
+        }
+        self.entry
     }
 
     fn add(
@@ -236,6 +286,7 @@ impl ListBuilder {
             self.entries.push(EntryBuilder {
                 entry,
                 primary_position: None,
+                remarked_births: BTreeSet::new(),
                 index: ValueIndex::default(),
                 totals: self.totals.clone(),
             });
@@ -250,13 +301,7 @@ impl ListBuilder {
     }
 
     pub fn finish(self, source: Source, published: Option<String>) -> Result<List, ListError> {
-        let with_primary_name_first = |mut builder: EntryBuilder| {
-            if let Some(position) = builder.primary_position {
-                builder.entry.names[..=position].rotate_right(1);
-            }
-            builder.entry
-        };
-        let mut entries: Vec<Entry> = self.entries.into_iter().map(with_primary_name_first).collect();
+        let mut entries: Vec<Entry> = self.entries.into_iter().map(EntryBuilder::finish).collect();
         entries.shrink_to_fit();
         if entries.is_empty() {
             return Err(ListError::Empty("the list has no entries".into()));

@@ -1,11 +1,11 @@
 //! The EU's financial sanctions file (FSF), as XML or CSV. It marks no name as primary, so the first one is.
 
-use super::builder::{ListBuilder, NameType, parse_kind};
+use super::builder::{EntryBuilder, ListBuilder, NameType, parse_kind};
 use super::date::{DateOrder, parse_date};
 use super::unread::UnreadColumns;
 use crate::error::ListError;
 use crate::input::table::{Row, RowErrors, Table};
-use crate::input::xml::Document;
+use crate::input::xml::{Document, Element};
 use crate::list::{List, Source};
 
 pub(super) fn read_xml(document: &mut Document<'_>) -> Result<List, ListError> {
@@ -32,28 +32,7 @@ pub(super) fn read_xml(document: &mut Document<'_>) -> Result<List, ListError> {
             };
             entry.name(or_else(alias.attribute("wholeName"), &parts), name_type)?;
         }
-        for birth in record.children("birthdate") {
-            entry.born(or_else(birth.attribute("birthdate"), birth.attribute("year")))?;
-        }
-        for place in ["citizenship", "birthdate", "address"]
-            .into_iter()
-            .flat_map(|name| record.children(name))
-        {
-            entry.country(place.attribute("countryDescription"))?;
-        }
-        for document in record.children("identification") {
-            entry.document(
-                document.attribute("identificationTypeCode"),
-                document.attribute("number"),
-            )?;
-        }
-        let nested = ["nameAlias", "address", "identification"]
-            .into_iter()
-            .flat_map(|parent| record.grandchildren(parent, "remark"));
-        record
-            .children("remark")
-            .chain(nested)
-            .try_for_each(|it| entry.remark(it.text()))?;
+        add_details(entry, record)?;
         record
             .children("regulation")
             .try_for_each(|regulation| entry.program(regulation.attribute("programme")))
@@ -62,6 +41,59 @@ pub(super) fn read_xml(document: &mut Document<'_>) -> Result<List, ListError> {
         Source::Eu,
         parse_date(root.attribute("generationDate"), DateOrder::DayFirst),
     )
+}
+
+fn add_details(entry: &mut EntryBuilder, record: &Element) -> Result<(), ListError> {
+    for birth in record.children("birthdate") {
+        add_birth(
+            entry,
+            ["birthdate", "year", "yearRangeFrom", "yearRangeTo", "circa"].map(|it| birth.attribute(it)),
+            birth.text_of("remark"),
+        )?;
+    }
+    for place in ["citizenship", "birthdate", "address"]
+        .into_iter()
+        .flat_map(|name| record.children(name))
+    {
+        entry.country(place.attribute("countryDescription"))?;
+    }
+    for document in record.children("identification") {
+        let [code, description] =
+            ["identificationTypeCode", "identificationTypeDescription"].map(|it| document.attribute(it));
+        let numbers = ["number", "latinNumber"].map(|it| document.attribute(it));
+        add_document(entry, [code, description, document.text_of("remark")], numbers)?;
+    }
+    for contact in record.grandchildren("address", "contactInfo") {
+        entry.remark(contact.attribute("value"))?;
+    }
+    let nested = ["nameAlias", "address", "identification", "citizenship"]
+        .into_iter()
+        .flat_map(|parent| record.grandchildren(parent, "remark"));
+    record
+        .children("remark")
+        .chain(nested)
+        .try_for_each(|it| entry.remark(it.text()))
+}
+
+fn add_birth(
+    entry: &mut EntryBuilder,
+    [date, year, from, to, circa]: [&str; 5],
+    remark: &str,
+) -> Result<(), ListError> {
+    let is_estimate = ["true", "yes", "1"]
+        .iter()
+        .any(|it| it.eq_ignore_ascii_case(circa));
+    entry.birth(or_else(date, year), [from, to], is_estimate)?;
+    entry.remark(&format!("born {remark}"))
+}
+
+/// A BIC may have the type `other`, with its label in the document's remark.
+fn add_document(entry: &mut EntryBuilder, labels: [&str; 3], numbers: [&str; 2]) -> Result<(), ListError> {
+    for number in numbers {
+        entry.document(&labels.join(" "), number)?;
+        entry.registration(number)?;
+    }
+    Ok(())
 }
 
 pub(super) fn is_header(row: &Row) -> bool {
@@ -82,8 +114,22 @@ pub(super) fn read_csv(table: &Table<'_>, warnings: &mut Vec<String>) -> Result<
     ]
     .map(&mut column);
     let name_parts = ["namealiasfirstname", "namealiasmiddlename", "namealiaslastname"].map(&mut column);
-    let [born, birth_year] = ["birthdatebirthdate", "birthdateyear"].map(&mut column);
-    let [document_type, number] = ["identificationtypecode", "identificationnumber"].map(&mut column);
+    let birth = [
+        "birthdatebirthdate",
+        "birthdateyear",
+        "birthdateyearrangefrom",
+        "birthdateyearrangeto",
+        "birthdatecirca",
+    ]
+    .map(&mut column);
+    let birth_remark = column("birthdateremark");
+    let labels = [
+        "identificationtypecode",
+        "identificationtypedescription",
+        "identificationremark",
+    ]
+    .map(&mut column);
+    let numbers = ["identificationnumber", "identificationlatinnumber"].map(&mut column);
     let countries = [
         "citizenshipcountrydescription",
         "birthdatecountrydescription",
@@ -94,6 +140,8 @@ pub(super) fn read_csv(table: &Table<'_>, warnings: &mut Vec<String>) -> Result<
         "entityremark",
         "namealiasremark",
         "addressremark",
+        "addresscontactinfo",
+        "citizenshipremark",
         "identificationremark",
     ]
     .map(&mut column);
@@ -113,8 +161,12 @@ pub(super) fn read_csv(table: &Table<'_>, warnings: &mut Vec<String>) -> Result<
             )?;
             let parts = name_parts.map(|part| row.cell(part)).join(" ");
             entry.name(or_else(row.cell(whole_name), &parts), NameType::Primary)?;
-            entry.born(or_else(row.cell(born), row.cell(birth_year)))?;
-            entry.document(row.cell(document_type), row.cell(number))?;
+            add_birth(entry, birth.map(|it| row.cell(it)), row.cell(birth_remark))?;
+            add_document(
+                entry,
+                labels.map(|it| row.cell(it)),
+                numbers.map(|it| row.cell(it)),
+            )?;
             countries.iter().try_for_each(|it| entry.country(row.cell(*it)))?;
             remarks.iter().try_for_each(|it| entry.remark(row.cell(*it)))?;
             entry.program(row.cell(program))

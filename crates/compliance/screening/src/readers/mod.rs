@@ -4,11 +4,14 @@ mod builder;
 mod custom;
 mod date;
 mod eu;
+mod ignored;
 mod ofac;
 mod uk;
 mod un;
 mod unread;
 mod us_names;
+
+pub(crate) use date::month_number;
 
 use crate::error::{ListError, quoted};
 use crate::input::read_text;
@@ -27,7 +30,7 @@ pub fn read_list(files: &[&[u8]]) -> Result<List, ListError> {
     read_list_with_warnings(files, None).map(|(list, _)| list)
 }
 
-/// Like [`read_list`], for files in any encoding, and also says which columns and values were not read.
+/// Like [`read_list`], for files in any encoding, and also names the unknown fields and the values that were not read.
 ///
 /// # Errors
 /// The same as [`read_list`].
@@ -59,7 +62,7 @@ pub fn read_list_with_warnings(
             list.source
         ))));
     }
-    Ok((ofac_files.finish(&mut warnings)?, warnings))
+    Ok((ofac_files.finish()?, warnings))
 }
 
 /// Any code page decodes any file, so only a person can see that the wrong one was named.
@@ -81,7 +84,12 @@ fn read_single_file(text: &str, warnings: &mut Vec<String>) -> Result<List, List
     if is_xml(text) {
         let mut document = Document::open(text)?;
         let list = read_xml(&mut document)?;
-        warnings.extend(unread::warning("fields", document.unread_fields().into_iter()));
+        let mut fields = document.unread_fields();
+        fields.retain(|(parent, name)| !ignored::has_field(list.source, parent, name));
+        let paths = fields
+            .iter()
+            .map(|(parent, name)| format!("{:?}", format!("{parent}/{name}")));
+        warnings.extend(unread::warning("fields", paths));
         return Ok(list);
     }
     // A publisher's header wins over a row that merely has a cell `name`.

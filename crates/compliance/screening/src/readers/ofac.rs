@@ -2,12 +2,11 @@
 
 use super::builder::{ListBuilder, NameType, parse_kind};
 use super::date::{DateOrder, parse_date};
-use super::unread;
 use crate::error::{ListError, quoted};
 use crate::input::table::{Row, RowErrors, rows};
 use crate::input::xml::{Document, Element};
 use crate::list::{EntryKind, List, Source};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use text_input::csv::Layout;
 
 /// The value of an empty cell.
@@ -90,8 +89,11 @@ fn finish(list: ListBuilder, published: Option<String>) -> Result<List, ListErro
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Part {
+    /// The title and the six columns about ships are ignored.
     Entries,
+    /// The row's number and the type of alias are ignored.
     Aliases,
+    /// The row's number, the street and the city are ignored.
     Addresses,
     Comments,
 }
@@ -117,24 +119,6 @@ impl Part {
         }
     }
 
-    /// The positions and OFAC's names of the columns that are not read, apart from row numbers.
-    fn unread_columns(self) -> &'static [(usize, &'static str)] {
-        match self {
-            Self::Entries => &[
-                (4, "Title"),
-                (5, "Call_Sign"),
-                (6, "Vess_type"),
-                (7, "Tonnage"),
-                (8, "GRT"),
-                (9, "Vess_flag"),
-                (10, "Vess_owner"),
-            ],
-            Self::Aliases => &[(2, "alt_type"), (4, "alt_remarks")],
-            Self::Addresses => &[(2, "Address"), (3, "City"), (5, "Add_remarks")],
-            Self::Comments => &[],
-        }
-    }
-
     fn starts_with(self, row: &Row) -> bool {
         let is_number = |column| row.cell(column).parse::<u64>().is_ok();
         let has_number = is_number(1) || matches!(self, Self::Entries | Self::Comments);
@@ -145,8 +129,6 @@ impl Part {
 struct CsvFile {
     text: String,
     delimiter: u8,
-    /// The unread columns that have values.
-    ignored: BTreeSet<(usize, &'static str)>,
 }
 
 /// The CSV files of one edition.
@@ -192,7 +174,7 @@ impl CsvFiles {
         Ok(())
     }
 
-    pub fn finish(self, warnings: &mut Vec<String>) -> Result<List, ListError> {
+    pub fn finish(self) -> Result<List, ListError> {
         if !self.0.contains_key(&Part::Entries) {
             let given: Vec<_> = self.0.keys().map(|part| part.file_name()).collect();
             return Err(ListError::FileSet(format!(
@@ -201,11 +183,6 @@ impl CsvFiles {
                 given.join(" and ")
             )));
         }
-        let ignored: Vec<_> = self.0.values().flat_map(|file| &file.ignored).collect();
-        warnings.extend(unread::warning(
-            "columns",
-            ignored.iter().map(|(_, name)| quoted(name)),
-        ));
         let mut list = ListBuilder::new(self.0.values().map(|file| file.text.len()).sum());
         let mut comments = HashMap::new();
         self.visit_rows(Part::Comments, |row| {
@@ -223,18 +200,21 @@ impl CsvFiles {
                     quoted(row.cell(0))
                 )));
             };
+            entry.remark(value(row, 4))?;
             entry.name(value(row, 3), NameType::Alias)
         })?;
         self.visit_rows(Part::Addresses, |row| {
-            list.existing(row.cell(0))
-                .map_or(Ok(()), |entry| entry.country(value(row, 4)))
+            list.existing(row.cell(0)).map_or(Ok(()), |entry| {
+                entry.remark(value(row, 5))?;
+                entry.country(value(row, 4))
+            })
         })?;
         finish(list, None)
     }
 }
 
 fn check_file(text: String, delimiter: u8, part: Part) -> Result<CsvFile, ListError> {
-    let (mut has_end_marker, mut ignored) = (false, BTreeSet::new());
+    let mut has_end_marker = false;
     for row in rows(&text, delimiter) {
         let row = row?;
         if has_end_marker {
@@ -244,11 +224,6 @@ fn check_file(text: String, delimiter: u8, part: Part) -> Result<CsvFile, ListEr
         if has_end_marker {
             continue;
         }
-        ignored.extend(
-            part.unread_columns()
-                .iter()
-                .filter(|(at, _)| !value(&row, *at).is_empty()),
-        );
         row.require_width(part.width())?;
         if row.cell(0).parse::<u64>().is_err() {
             return Err(row.damaged("the row does not start with an entry number"));
@@ -261,11 +236,7 @@ fn check_file(text: String, delimiter: u8, part: Part) -> Result<CsvFile, ListEr
                 .into(),
         ));
     }
-    Ok(CsvFile {
-        text,
-        delimiter,
-        ignored,
-    })
+    Ok(CsvFile { text, delimiter })
 }
 
 fn value(row: &Row, column: usize) -> &str {

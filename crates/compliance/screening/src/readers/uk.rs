@@ -2,15 +2,20 @@
 //!
 //! Names 1 to 5 are given names. Name 6 is the family name, or the whole name of an entity.
 
-use super::builder::{ListBuilder, NameType, parse_kind};
+use super::builder::{EntryBuilder, ListBuilder, NameType, parse_kind};
 use super::date::{DateOrder, parse_date};
 use super::unread::UnreadColumns;
 use crate::error::ListError;
 use crate::input::table::{Row, RowErrors, Table};
-use crate::input::xml::Document;
+use crate::input::xml::{Document, Element};
 use crate::list::{List, Source};
 
 const REFERENCE: &[&str] = &["uniqueid", "groupid"];
+#[rustfmt::skip]
+const REMARKS: [&str; 6] = [
+    "otherinformation", "passportadditionalinformation", "passportdetails", "nationalidentifieradditionalinformation",
+    "nationalidentificationdetails", "nidetails",
+];
 
 pub(super) fn is_header(row: &Row) -> bool {
     row.column(&["name6"]).is_some() && row.column(REFERENCE).is_some()
@@ -27,12 +32,13 @@ pub(super) fn read_csv(
     let mut column = |names: &[&str]| header.column(names).inspect(|at| read.push(*at));
     let name_parts = ["name1", "name2", "name3", "name4", "name5", "name6"].map(|name| column(&[name]));
     let reference = column(REFERENCE);
-    let kind = column(&["designationtype", "grouptype"]);
+    let kind = column(&["designationtype", "grouptype", "individualentityship"]);
     let name_type = column(&["nametype", "aliastype"]);
     let strength = column(&["aliasstrength", "aliasquality"]);
     let original_script = column(&["namenonlatinscript"]);
     let regime = column(&["regimename", "regime"]);
-    let [born, remark] = ["dob", "otherinformation"].map(|name| column(&[name]));
+    let [born, registration] = ["dob", "businessregistrationnumbers"].map(|name| column(&[name]));
+    let remarks = REMARKS.map(|name| column(&[name]));
     let countries = [
         "nationality",
         "nationalityies",
@@ -78,7 +84,8 @@ pub(super) fn read_csv(
             countries
                 .iter()
                 .try_for_each(|column| entry.country(row.cell(*column)))?;
-            entry.remark(row.cell(remark))?;
+            remarks.iter().try_for_each(|it| entry.remark(row.cell(*it)))?;
+            entry.registration(row.cell(registration))?;
             entry.program(row.cell(regime))
         };
         add().map_err(|error| row.locate(error))?;
@@ -107,24 +114,45 @@ pub(super) fn read_xml(document: &mut Document<'_>) -> Result<List, ListError> {
         for name in record.grandchildren("NonLatinNames", "NonLatinName") {
             entry.name(name.text_of("NameNonLatinScript"), NameType::Alias)?;
         }
-        for person in record.grandchildren("IndividualDetails", "Individual") {
-            person
-                .grandchildren("DOBs", "DOB")
-                .try_for_each(|it| entry.born(it.text()))?;
-            person
-                .grandchildren("Nationalities", "Nationality")
-                .try_for_each(|it| entry.country(it.text()))?;
-        }
-        for address in record.grandchildren("Addresses", "Address") {
-            entry.country(address.text_of("AddressCountry"))?;
-        }
-        entry.remark(record.text_of("OtherInformation"))?;
+        add_details(entry, record)?;
         entry.program(record.text_of("RegimeName"))
     })?;
     list.finish(
         Source::Uk,
         parse_date(root.text_of("DateGenerated"), DateOrder::DayFirst),
     )
+}
+
+fn add_details(entry: &mut EntryBuilder, record: &Element) -> Result<(), ListError> {
+    for person in record.grandchildren("IndividualDetails", "Individual") {
+        person
+            .grandchildren("DOBs", "DOB")
+            .try_for_each(|it| entry.born(it.text()))?;
+        person
+            .grandchildren("Nationalities", "Nationality")
+            .try_for_each(|it| entry.country(it.text()))?;
+        for place in person.grandchildren("BirthDetails", "Location") {
+            entry.country(place.text_of("CountryOfBirth"))?;
+        }
+        for passport in person.grandchildren("PassportDetails", "Passport") {
+            entry.remark(passport.text_of("PassportAdditionalInformation"))?;
+        }
+        for document in person.grandchildren("NationalIdentifierDetails", "NationalIdentifier") {
+            entry.remark(document.text_of("NationalIdentifierAdditionalInformation"))?;
+        }
+    }
+    for entity in record.grandchildren("EntityDetails", "Entity") {
+        entity
+            .grandchildren("BusinessRegistrationNumbers", "BusinessRegistrationNumber")
+            .try_for_each(|it| entry.registration(it.text()))?;
+    }
+    for wallet in record.grandchildren("CryptoWalletAddresses", "CryptoWalletAddress") {
+        entry.identifier(wallet.text().rsplit([' ', ':']).next().unwrap_or_default())?;
+    }
+    for address in record.grandchildren("Addresses", "Address") {
+        entry.country(address.text_of("AddressCountry"))?;
+    }
+    entry.remark(record.text_of("OtherInformation"))
 }
 
 fn parse_name_type(name_type: &str, strength: &str) -> NameType {

@@ -27,13 +27,35 @@ pub(super) fn read_xml(document: &mut Document<'_>) -> Result<List, ListError> {
             }
         }
         for birth in record.children("INDIVIDUAL_DATE_OF_BIRTH") {
-            let parts = ["DATE", "YEAR", "FROM_YEAR", "TO_YEAR"].map(|part| birth.text_of(part));
-            let stated: Vec<&str> = parts.into_iter().filter(|part| !part.is_empty()).collect();
-            match (stated.is_empty(), birth.text_of("TYPE_OF_DATE")) {
-                (true, _) => entry.born(birth.text_of("NOTE"))?,
-                (false, "APPROXIMATELY") => entry.born(&format!("circa {}", stated.join(" to ")))?,
-                (false, _) => entry.born(&stated.join(" to "))?,
-            }
+            let [date, year, from, to, note] =
+                ["DATE", "YEAR", "FROM_YEAR", "TO_YEAR", "NOTE"].map(|part| birth.text_of(part));
+            let is_estimate = birth.text_of("TYPE_OF_DATE") == "APPROXIMATELY";
+            let stated = [date, year].into_iter().find(|it| !it.is_empty());
+            let is_only_note = stated.is_none() && from.is_empty() && to.is_empty();
+            entry.birth(
+                if is_only_note {
+                    note
+                } else {
+                    stated.unwrap_or_default()
+                },
+                [from, to],
+                is_estimate,
+            )?;
+            entry.remark(&format!("born {note}"))?;
+        }
+        for document in record.children("INDIVIDUAL_DOCUMENT") {
+            entry.document(document.text_of("TYPE_OF_DOCUMENT"), document.text_of("NUMBER"))?;
+        }
+        for parent in [
+            alias_element,
+            "INDIVIDUAL_ADDRESS",
+            "ENTITY_ADDRESS",
+            "INDIVIDUAL_PLACE_OF_BIRTH",
+            "INDIVIDUAL_DOCUMENT",
+        ] {
+            record
+                .grandchildren(parent, "NOTE")
+                .try_for_each(|it| entry.remark(it.text()))?;
         }
         for (parent, name) in [
             ("NATIONALITY", "VALUE"),

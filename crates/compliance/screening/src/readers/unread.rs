@@ -1,4 +1,4 @@
-//! Reports the columns and XML fields that have values, but are not read.
+//! Reports the columns and XML fields that have values, but are neither read nor declared in `ignored`.
 
 use crate::error::quoted;
 use crate::input::table::Row;
@@ -15,9 +15,10 @@ pub(super) fn warning(what: &str, names: impl ExactSizeIterator<Item = String>) 
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Usage {
-    Read,
+    /// It is read, or deliberately ignored.
+    Known,
     Empty,
-    Ignored,
+    Unknown,
 }
 
 /// Covers only the header's columns. In a table of one column, further cells are parts of the name.
@@ -26,21 +27,23 @@ pub(super) struct UnreadColumns(Vec<Usage>);
 impl UnreadColumns {
     pub fn all_except(header: &Row, read: impl IntoIterator<Item = usize>) -> Self {
         let mut columns = vec![Usage::Empty; header.width()];
-        read.into_iter().for_each(|at| columns[at] = Usage::Read);
+        for at in read.into_iter().chain(super::ignored::columns(header)) {
+            columns[at] = Usage::Known;
+        }
         Self(columns)
     }
 
     pub fn note(&mut self, row: &Row) {
         for (usage, cell) in self.0.iter_mut().zip(row.cells()) {
             if *usage == Usage::Empty && !cell.is_empty() {
-                *usage = Usage::Ignored;
+                *usage = Usage::Unknown;
             }
         }
     }
 
     pub fn warning(&self, header: &Row) -> Option<String> {
         let headings: Vec<String> = (0..self.0.len())
-            .filter(|&at| self.0[at] == Usage::Ignored)
+            .filter(|&at| self.0[at] == Usage::Unknown)
             .map(|at| match header.cell(at) {
                 "" => format!("column {}", at + 1),
                 heading => quoted(heading),

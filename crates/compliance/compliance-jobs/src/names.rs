@@ -102,6 +102,14 @@ impl Name {
         .or(Some(TextKind::Name))
     }
 
+    /// How the lists are searched for the text.
+    pub(crate) fn kind_of_search(&self) -> TextKind {
+        match self.kind {
+            TextKind::Name if kinds::is_bank(&fold(&self.field)) => TextKind::Bank,
+            kind => kind,
+        }
+    }
+
     /// Whether the text may continue in the next item of its array, or in the next numbered field.
     pub(crate) fn is_line(&self) -> bool {
         self.kind == TextKind::Address || self.is_free_text
@@ -528,6 +536,18 @@ mod tests {
             assert!(!found.iter().any(Name::is_name));
         }
         assert!(!names_somebody_new(br#"{"remittance":"Returned"}"#, b"{}"));
+    }
+
+    #[test]
+    fn only_the_name_of_a_bank_is_searched_as_one() {
+        let json =
+            br#"{"creditor_agent":"A Bank","debtor_agent_name":"B","intermediary_agent_2":{"name":"C"},
+            "payee":{"bank_name":"D"},"agent_name":"E","bank_account_name":"F","bank":{"holder_name":"G"}}"#;
+        let mut found = find(json, &TextFields::default()).unwrap();
+        found.retain(|it| it.kind_of_search() == TextKind::Bank);
+        found.sort_by(|left, right| left.text.cmp(&right.text));
+        let banks = Vec::from_iter(found.iter().map(|it| it.text.as_str()));
+        assert_eq!(banks, ["A Bank", "B", "C", "D"]);
     }
 
     #[test]

@@ -25,7 +25,7 @@ const COLUMNS: [&str; 10] = [
     "tradition", "name", "street", "town", "remittance", "description", "reference", "bank", "bank_street", "bank_town",
 ];
 
-fn searcher(directory: &str) -> Result<Searcher, Box<dyn Error>> {
+fn index(directory: &str) -> Result<Arc<Index>, Box<dyn Error>> {
     let mut lists = Vec::new();
     for names in LISTS {
         let files = names
@@ -36,17 +36,39 @@ fn searcher(directory: &str) -> Result<Searcher, Box<dyn Error>> {
             files.iter().map(Vec::as_slice),
         ))?));
     }
-    let index = Arc::new(Index::new(lists));
-    let lookup = Arc::new(Lookup::new(&index));
-    Ok(Searcher::new(index, lookup, DEFAULT_THRESHOLD, [0; 16], 64 << 20))
+    Ok(Arc::new(Index::new(lists)))
+}
+
+/// Prints what the closer match for banks costs: how many listed banks are found as a party's name, and as a bank's.
+fn print_listed_banks(index: &Index, searcher: &Searcher) {
+    let entries = index.lists().iter().flat_map(|list| &list.entries);
+    let names = entries
+        .filter(|it| it.kind == EntryKind::Entity)
+        .filter_map(|it| Some(it.names.first()?.text.as_str()));
+    let banks = BTreeSet::from_iter(names.filter(|it| it.to_lowercase().contains("bank")));
+    for ending in ["", " Ltd", " Head Office", " Dubai Branch", ", London"] {
+        let [as_party, as_bank] = [TextKind::Name, TextKind::Bank].map(|kind| {
+            let search = |name: &&str| searcher.search(kind, &format!("{name}{ending}"), &|| false);
+            banks
+                .iter()
+                .filter_map(search)
+                .filter(|hits| !hits.is_empty())
+                .count()
+        });
+        println!(
+            "listed banks + {ending:?}: {as_bank} of {} ({as_party} as a party)",
+            banks.len()
+        );
+    }
 }
 
 /// The texts of a payment as a node screens them. The lines of an address are also searched together.
 fn texts(row: &[String; 10]) -> Vec<(&'static str, TextKind, String)> {
     let mut texts = Vec::new();
-    for column in [1, 4, 5, 6, 7] {
+    for column in [1, 4, 5, 6] {
         texts.push((COLUMNS[column], TextKind::Name, row[column].clone()));
     }
+    texts.push(("bank", TextKind::Bank, row[7].clone()));
     for (field, lines) in [("address", &row[2..4]), ("bank address", &row[8..10])] {
         for text in lines.iter().cloned().chain([lines.join(" ")]) {
             texts.push((field, TextKind::Address, text));
@@ -60,7 +82,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [_, directory, payments, flags @ ..] = &arguments[..] else {
         return Err("usage: false_alerts LISTS_DIR PAYMENTS_CSV [--hits]".into());
     };
-    let searcher = searcher(directory)?;
+    let index = index(directory)?;
+    let lookup = Arc::new(Lookup::new(&index));
+    let searcher = Searcher::new(index.clone(), lookup, DEFAULT_THRESHOLD, [0; 16], 64 << 20);
+    print_listed_banks(&index, &searcher);
     let rows = read_columns(&std::fs::read(payments)?, COLUMNS)?;
     let mut counts = BTreeMap::<String, usize>::new();
     for row in &rows {

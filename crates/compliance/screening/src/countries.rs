@@ -61,7 +61,7 @@ impl Places {
     /// The places that a text involves. In a name or a remittance text, only valid IBANs and labelled BICs count.
     pub fn find(&self, kind: TextKind, text: &str) -> Vec<&str> {
         let (codes, words): (Vec<&str>, _) = match kind {
-            TextKind::Name => (
+            TextKind::Name | TextKind::Bank => (
                 mentioned_in(text)
                     .iter()
                     .filter_map(|it| country_of_identifier(it))

@@ -7,6 +7,8 @@ use foldhash::HashMap;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+/// The least score of a hit on a bank's name.
+const BANK_SCORE_MIN: f32 = 0.9;
 /// What introduces the addressee in an address line.
 const CARE_OF: [&str; 6] = ["c/o", "c/-", "℅", "care of ", "attn", "z.hd"];
 /// Words that the names of places share with those of parties.
@@ -19,6 +21,8 @@ const PARTICLES: [&str; 14] = [
 pub enum TextKind {
     /// It is matched against all listed names.
     Name,
+    /// A bank's name, which must match more closely, because most banks' names differ in a few letters.
+    Bank,
     /// A BIC or an account number, which only matches exactly.
     Identifier,
     /// It may contain the name of a person or an organization among the names of places.
@@ -91,6 +95,10 @@ impl Lookup {
         match kind {
             TextKind::Identifier | TextKind::Place => {}
             TextKind::Name => hits.extend(search_name(text)?),
+            TextKind::Bank => {
+                let matches = search_name(text)?.into_iter();
+                hits.extend(matches.filter(|hit| hit.score >= BANK_SCORE_MIN));
+            }
             TextKind::Address => hits.extend(self.address_hits(index, text, threshold, search_name)?),
         }
         if hits.len() > 1 {

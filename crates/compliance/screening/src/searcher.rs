@@ -36,7 +36,7 @@ impl Searcher {
     /// Returns one hit for each matching entry, best first, or `None` if `is_cancelled` stopped the search.
     pub fn search(&self, kind: TextKind, text: &str, is_cancelled: &dyn Fn() -> bool) -> Option<Vec<Hit>> {
         // The other kinds cost less to look up than to remember.
-        let key = matches!(kind, TextKind::Name | TextKind::Address)
+        let key = matches!(kind, TextKind::Name | TextKind::Bank | TextKind::Address)
             .then(|| self.clean_texts.key(kind as u8, text));
         if key.is_some_and(|key| self.clean_texts.get(key).is_some()) {
             return Some(Vec::new());

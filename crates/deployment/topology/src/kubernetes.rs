@@ -231,7 +231,7 @@ fn check_archive(topology: &Topology, kubernetes: &Kubernetes) -> Result<(), Top
         let problem = "must name the Secret with the archive's credentials, unless archive_role_arn is set";
         return reject("kubernetes.archive_secret", problem);
     }
-    if !has_secret && archive.authorities.is_some() {
+    if !has_secret && archive.ca_file.is_some() {
         let problem = "must name a Secret with authorities.pem, because archive.ca_file is set";
         return reject("kubernetes.archive_secret", problem);
     }

@@ -65,7 +65,6 @@ pub(crate) fn is_invitation(key: &Key) -> bool {
 
 /// A node's login state: password hasher, derived keys, throttling and identity providers.
 pub(crate) struct LoginService {
-    node: Node,
     hasher: Hasher,
     secrets: Secrets,
     throttle: LoginThrottle,
@@ -100,7 +99,6 @@ impl LoginService {
         let half_of_cores = available_parallelism().map_or(1, |cores| cores.get() / 2);
         let secrets = Secrets::new(node.keys());
         Self {
-            node: node.clone(),
             hasher: Hasher::new(NonZeroUsize::new(half_of_cores).unwrap_or(NonZeroUsize::MIN)),
             dummy_totp: factors::dummy_totp(&secrets),
             secrets,

@@ -11,6 +11,10 @@ const IDENTIFIER_ENDINGS: &[&str] = &[
 const IDENTIFIER_PARTS: &[&str] = &[
     "code", "id", "identification", "identifier", "no", "nr", "num", "number", "other", "othr", "value",
 ];
+#[rustfmt::skip]
+const BANK_ROLES: &[&str] = &[
+    "cdtragt", "creditoragent", "dbtragt", "debtoragent", "fininstnid", "intermediaryagent", "intrmyagt", "otheragent",
+];
 const ADDRESS_ENDINGS: &[&str] = &["addr", "addres", "addresse", "adr", "careof", "street"];
 /// The endings of the keys that look like those of a party, but name a place.
 const PLACE_NAMES: &[&str] = &[
@@ -39,6 +43,14 @@ pub(super) fn names_place(key: &str) -> bool {
 pub(super) fn is_agent(key: &str) -> bool {
     let stem = key.trim_end_matches(|it: char| it.is_ascii_digit());
     ends_in(stem, &["agent", "agents", "agt"]) && !stem.ends_with("useragent")
+}
+
+/// Whether a folded path leads to the name of a bank in the chain. A plain `agent` may be a person.
+pub(super) fn is_bank(path: &str) -> bool {
+    let letters = path.replace(|it: char| !it.is_alphabetic(), "");
+    let owner = ["name", "nm"].iter().find_map(|it| letters.strip_suffix(it));
+    let owner = owner.unwrap_or(&letters);
+    owner.ends_with("bank") || ends_in(owner.trim_end_matches('s'), BANK_ROLES)
 }
 
 /// Whether the text under an agent's key is no BIC, member id or account number. "QUELBANK" has the shape of a BIC too.

@@ -214,7 +214,7 @@ impl Search {
         let mut hit_in_address = BTreeSet::new();
         for (position, name) in found.into_iter().chain(joined).enumerate() {
             has_name |= name.is_name();
-            let hits = self.hits(name.kind, &name.text, budget)?;
+            let hits = self.hits(name.kind_of_search(), &name.text, budget)?;
             let known = hit_in_address.len();
             if name.is_line() {
                 let address = names::address_of(&name.field);

@@ -135,12 +135,10 @@ async fn rules_to_enable(
     let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let ledgers = within(call, service.find_ledgers()).await?;
     let numbers: Vec<u32> = ledgers.iter().map(|it| it.ledger.0).collect();
-    let needs_approval = state
-        .gateway
-        .controls
-        .controls(call.auth_request())?
-        .approval()
-        .is_some();
+    let (needs_approval, has_safe_defaults) = {
+        let controls = state.gateway.controls.controls(call.auth_request())?;
+        (controls.approval().is_some(), controls.has_safe_defaults())
+    };
     let mut states_off_ledgers = false;
     if let Some(rules) = &mut given {
         let listed = rules.structuring.as_ref().and_then(|it| it.off_ledgers.as_ref());
@@ -155,11 +153,14 @@ async fn rules_to_enable(
     if !missing.is_empty() {
         return Err(undecided(&ledgers, &missing));
     }
-    // A node of the previous release cannot read `off_ledgers`, and would stop monitoring.
-    if !state.gateway.all_nodes_have_rules(FAIL_CLOSED_SINCE) {
+    // A node of the previous release cannot read these fields, and would stop monitoring.
+    if !has_safe_defaults {
+        let detail = format!("needs rules version {FAIL_CLOSED_SINCE}; finish the update first");
         if states_off_ledgers {
-            let detail = format!("needs rules version {FAIL_CLOSED_SINCE}; finish the update first");
             return Err(invalid_field("rules/structuring/off_ledgers", detail));
+        }
+        if rules.small_totals.is_some() {
+            return Err(invalid_field("rules/small_totals", detail));
         }
         rules.structuring.get_or_insert_default().off_ledgers = None;
     }
@@ -179,12 +180,6 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetMonitoring>) -> Re
         false => resolve(&state, &call, rules)?,
     };
     let json = serde_json::to_string(&rules).or(Err(ApiError::Internal))?;
-    // A node of the previous release cannot read `small_totals`, and would stop monitoring.
-    let since = controls_state::FAIL_CLOSED_SINCE;
-    if enabled && rules.small_totals.is_some() && !state.gateway.all_nodes_have_rules(since) {
-        let detail = format!("needs rules version {since}; finish the update first");
-        return Err(invalid_field("rules/small_totals", detail));
-    }
     let setting = ComplianceSetting::Monitoring(enabled.then_some(json));
     state
         .gateway

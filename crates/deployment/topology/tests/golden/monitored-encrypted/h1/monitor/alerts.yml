@@ -527,7 +527,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: The open compliance cases or the payments in review have reached half of their cap.
+          summary: At least 50,000 compliance cases are open, or the payments in review have reached half of their cap.
           runbook_url: docs/runbooks/compliance.md
           cause_url: https://192.0.2.1:7482/alerts/ManyCasesAreOpen?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: TransactionMonitoringIsIncomplete
@@ -544,14 +544,14 @@ groups:
           cause_url: https://192.0.2.1:7482/alerts/TransactionMonitoringIsIncomplete?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: TransactionMonitoringIsBehind
         expr: |-
-          (max(shanraq_aml_lag_seconds) > 3600 or max(increase(shanraq_aml_dropped_alerts_total[1h])) > 0)
+          (max(shanraq_aml_lag_seconds) > 3600)
           or max without (alertname, alertstate, severity) (ALERTS{alertname="TransactionMonitoringIsBehind", alertstate="firing"}) and on (host, job) (up < 1 or (max by (host) (up{job=~"host|node|etcd|patroni|haproxy|probe"}) < 1))
         for: 10m
         keep_firing_for: 20s
         labels:
           severity: ticket
         annotations:
-          summary: Transaction monitoring is more than an hour behind the ledger, or cannot open any more cases.
+          summary: Transaction monitoring is more than an hour behind the ledger.
           runbook_url: docs/runbooks/compliance.md
           cause_url: https://192.0.2.1:7482/alerts/TransactionMonitoringIsBehind?host={{ $labels.host }}&job={{ $labels.job }}&at={{ with query "time()" }}{{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: BreakIsOld

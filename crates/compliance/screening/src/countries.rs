@@ -11,6 +11,26 @@ const NAME_WORDS_MAX: usize = 9;
 const IBAN_CHARS_MIN: usize = 15;
 /// A shorter text is taken for a mistyped country code.
 const TERRITORY_LETTERS_MIN: usize = 4;
+const PART_SEPARATORS: [char; 6] = [',', ';', '/', '(', ')', '\n'];
+/// Countries' codes that are legal forms at the end of a bank's name.
+const LEGAL_FORMS: [&str; 13] = [
+    "ad", "ae", "ag", "ao", "as", "bv", "co", "cu", "cv", "na", "sa", "se", "sl",
+];
+/// After these words, a town's name is that of a street or of another town, as in "Rue de Téhéran".
+#[rustfmt::skip]
+const NAMESAKE_PREFIXES: [&str; 18] = [
+    "av", "avda", "avenida", "calle", "carrer", "corso", "de", "del", "di", "little", "new", "piazza", "place", "plaza",
+    "rua", "rue", "via", "viale",
+];
+
+/// The folded names of large towns in commonly sanctioned countries, each with its country's code. The table is
+/// model-written, and omits names that large towns elsewhere share, such as Tripoli.
+static TOWNS: LazyLock<HashMap<String, &str>> = LazyLock::new(|| {
+    let lines = include_str!("../data/towns.txt").lines();
+    lines
+        .flat_map(|line| line.split(';').skip(1).map(|name| (fold(name), &line[..2])))
+        .collect()
+});
 
 /// The two-letter code of each folded code and name.
 static CODES: LazyLock<HashMap<String, &str>> = LazyLock::new(|| {
@@ -59,15 +79,10 @@ impl Places {
     }
 
     /// The places that a text involves. In a name or a remittance text, only valid IBANs and labelled BICs count.
+    /// A bank's name is also read as an address.
     pub fn find(&self, kind: TextKind, text: &str) -> Vec<&str> {
         let (codes, words): (Vec<&str>, _) = match kind {
-            TextKind::Name | TextKind::Bank => (
-                mentioned_in(text)
-                    .iter()
-                    .filter_map(|it| country_of_identifier(it))
-                    .collect(),
-                String::new(),
-            ),
+            TextKind::Name => (countries_of_mentions(text), String::new()),
             TextKind::Identifier => (
                 text.split([':', '/', ',', '\n'])
                     .filter_map(country_of_identifier)
@@ -75,30 +90,12 @@ impl Places {
                 String::new(),
             ),
             TextKind::Address | TextKind::Place => {
-                // A code before a country's name is that of a state.
-                let ends_in_name = text
-                    .rsplit(',')
-                    .next()
-                    .map(fold)
-                    .is_some_and(|it| it.len() > 3 && CODES.contains_key(&it));
-                let numeric = CODES
-                    .get(text.trim())
-                    .copied()
-                    .filter(|_| kind == TextKind::Place);
-                let by_code = text
-                    .split_whitespace()
-                    .filter_map(country_of_postcode)
-                    .chain(numeric);
-                let parts = text.split([',', ';', '/', '(', ')', '\n']).chain([text]);
-                (
-                    parts
-                        .filter(|it| it.trim().len() > 3 || !ends_in_name)
-                        .filter_map(country_at_end)
-                        .chain(by_code)
-                        .collect(),
-                    format!(" {} ", fold(text)),
-                )
+                (countries_of_address(kind, text), format!(" {} ", fold(text)))
             }
+            TextKind::Bank => (
+                [countries_of_mentions(text), countries_of_address(kind, text)].concat(),
+                format!(" {} ", fold(text)),
+            ),
         };
         let countries = self.countries.iter().filter(|it| codes.contains(&it.as_str()));
         let territories = self
@@ -110,6 +107,57 @@ impl Places {
             .map(String::as_str)
             .collect()
     }
+}
+
+fn countries_of_mentions(text: &str) -> Vec<&'static str> {
+    mentioned_in(text)
+        .iter()
+        .filter_map(|it| country_of_identifier(it))
+        .collect()
+}
+
+fn countries_of_address(kind: TextKind, text: &str) -> Vec<&'static str> {
+    // A code before a country's name is that of a state.
+    let ends_in_name = text
+        .rsplit(',')
+        .next()
+        .map(fold)
+        .is_some_and(|it| it.len() > 3 && CODES.contains_key(&it));
+    let ends_in_legal_form = |part: &str| {
+        kind == TextKind::Bank
+            && fold(part)
+                .split(' ')
+                .next_back()
+                .is_some_and(|it| LEGAL_FORMS.contains(&it))
+    };
+    let numeric = CODES
+        .get(text.trim())
+        .copied()
+        .filter(|_| kind == TextKind::Place);
+    text.split(PART_SEPARATORS)
+        .chain([text])
+        .filter(|it| (it.trim().len() > 3 || !ends_in_name) && !ends_in_legal_form(it))
+        .filter_map(country_at_end)
+        .chain(text.split_whitespace().filter_map(country_of_postcode))
+        .chain(numeric)
+        .chain(country_of_final_town(text))
+        .collect()
+}
+
+/// The country of the town with which a text ends, apart from a postcode or the word "branch".
+fn country_of_final_town(text: &str) -> Option<&'static str> {
+    let last_part = text
+        .rsplit(PART_SEPARATORS)
+        .find(|it| it.contains(char::is_alphabetic))?;
+    let folded = fold(last_part);
+    let place = folded.trim_end_matches(|it: char| it.is_ascii_digit() || it == ' ');
+    let words: Vec<&str> = place.trim_end_matches(" branch").split(' ').collect();
+    (words.len().saturating_sub(NAME_WORDS_MAX)..words.len()).find_map(|start| {
+        let country = TOWNS.get(&words[start..].join(" "))?;
+        // The article belongs to "La Habana".
+        let before = words[..start].strip_suffix(&["la"]).unwrap_or(&words[..start]);
+        (!before.last().is_some_and(|it| NAMESAKE_PREFIXES.contains(it))).then_some(*country)
+    })
 }
 
 /// An IBAN counts even with wrong check digits, because the next bank may repair them.

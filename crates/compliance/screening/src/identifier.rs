@@ -10,6 +10,9 @@ pub(crate) const BIC_CHARS: usize = 8;
 const IBAN_GROUPS_MAX: usize = 9;
 /// A shorter number after the word "account" is more likely a year or a count.
 const MENTIONED_ACCOUNT_CHARS_MIN: usize = 6;
+const BIC_LABELS: [&str; 3] = ["swift", "bic", "swiftbic"];
+/// What may stand between a label and its values.
+const FILLERS: [&str; 8] = ["code", "codes", "no", "number", "and", "-", "/", ""];
 
 /// The lengths of the addresses of digital currency wallets.
 const WALLET_CHARS: std::ops::RangeInclusive<usize> = 26..=110;
@@ -72,11 +75,18 @@ pub(crate) fn is_iban(text: &str) -> bool {
 
 /// Whether a publisher's type of document, such as `SWIFT/BIC`, is a BIC or an account.
 pub(crate) fn is_label(text: &str) -> bool {
-    let text = text.trim().to_ascii_lowercase();
-    text.starts_with("digital currency address")
-        || text
-            .split(|it: char| !it.is_alphabetic())
-            .any(|word| ["swift", "bic", "swiftbic", "iban", "account"].contains(&word))
+    text.trim()
+        .to_ascii_lowercase()
+        .starts_with("digital currency address")
+        || has_word(text, &BIC_LABELS)
+        || has_word(text, &["iban", "account"])
+}
+
+/// Whether the text has one of the words, which may be written with dots, as in "S.W.I.F.T.".
+fn has_word(text: &str, words: &[&str]) -> bool {
+    let is_wanted = |word: &str| words.iter().any(|it| it.eq_ignore_ascii_case(word));
+    text.split(|it: char| !it.is_alphabetic() && it != '.')
+        .any(|part| part.split('.').any(is_wanted) || part.contains('.') && is_wanted(&part.replace('.', "")))
 }
 
 /// The words that have the shape of a BIC and a country's code in it, and are no known words.
@@ -116,9 +126,7 @@ pub(crate) fn mentioned_in(remark: &str) -> Vec<String> {
         let plain = word.trim_end_matches(['.', ',']).to_ascii_lowercase();
         if is_label(word) {
             is_after_label = true;
-        } else if is_after_label
-            && !["code", "codes", "no", "number", "and", "-", "/", ""].contains(&plain.as_str())
-        {
+        } else if is_after_label && !FILLERS.contains(&plain.as_str()) {
             let bic = runs.iter().find(|run| is_bic(run));
             let groups = words[position..]
                 .iter()
@@ -130,6 +138,61 @@ pub(crate) fn mentioned_in(remark: &str) -> Vec<String> {
                 .filter(|run| run.len() >= MENTIONED_ACCOUNT_CHARS_MIN);
             found.extend(bic.or(number).cloned());
             is_after_label = bic.is_some() && !word.ends_with([';', '.']);
+        }
+    }
+    for bic in enumerated_bics(remark) {
+        if !found.iter().any(|it| it == bic) {
+            found.push(bic.to_owned());
+        }
+    }
+    found
+}
+
+/// The BICs of a list after a label, whose items may be numbered and described. Each item must start with its BIC,
+/// because a name in capitals often has the shape of one.
+fn enumerated_bics(remark: &str) -> Vec<&str> {
+    #[derive(Clone, Copy, PartialEq)]
+    enum State {
+        Outside,
+        BeforeBic,
+        AfterBic,
+    }
+    let (mut found, mut state, mut is_open) = (Vec::new(), State::Outside, false);
+    let words = remark.split(|it: char| it.is_whitespace() || it == ':');
+    for word in words.flat_map(|it| it.split_inclusive([',', ';'])) {
+        if has_word(word, &BIC_LABELS) {
+            (state, is_open) = (State::BeforeBic, false);
+            continue;
+        }
+        if state == State::Outside {
+            continue;
+        }
+        let is_aside = is_open || word.starts_with('(');
+        is_open = (is_open || word.contains('(')) && !word.contains(')');
+        let plain = word
+            .trim_matches(|it: char| !it.is_alphanumeric())
+            .to_ascii_lowercase();
+        let is_numeral = plain
+            .bytes()
+            .all(|it| it.is_ascii_digit() || b"ivx".contains(&it));
+        let is_item_number =
+            word.ends_with([')', '.']) && (plain.len() == 1 || plain.len() <= 3 && is_numeral);
+        let count = found.len();
+        if state == State::BeforeBic {
+            found.extend(bics_in(word));
+        }
+        if found.len() > count {
+            state = State::AfterBic;
+        } else if is_item_number || !is_aside && (plain == "or" || FILLERS.contains(&plain.as_str())) {
+            state = State::BeforeBic;
+        } else if state == State::BeforeBic && !is_aside {
+            state = State::Outside;
+            continue;
+        }
+        if !is_open && word.ends_with([',', ';']) {
+            state = State::BeforeBic;
+        } else if !is_open && word.ends_with('.') && !is_item_number {
+            state = State::Outside;
         }
     }
     found

@@ -7,8 +7,6 @@ use foldhash::HashMap;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-/// The least score of a hit on a bank's name.
-const BANK_SCORE_MIN: f32 = 0.9;
 /// What introduces the addressee in an address line.
 const CARE_OF: [&str; 6] = ["c/o", "c/-", "℅", "care of ", "attn", "z.hd"];
 /// Words that the names of places share with those of parties.
@@ -21,7 +19,7 @@ const PARTICLES: [&str; 14] = [
 pub enum TextKind {
     /// It is matched against all listed names.
     Name,
-    /// A bank's name, which must match more closely, because most banks' names differ in a few letters.
+    /// A bank's name, which must match more closely if it is spelled differently, because many banks' names differ in a few letters.
     Bank,
     /// A BIC or an account number, which only matches exactly.
     Identifier,
@@ -78,7 +76,7 @@ impl Lookup {
     /// May panic unless `index` is the one that was given to [`Lookup::new`].
     pub fn search(&self, index: &Index, kind: TextKind, text: &str, threshold: f32) -> Vec<Hit> {
         self.search_with(index, kind, text, threshold, &|name| {
-            Some(index.search(name, threshold))
+            index.search_with(name, kind == TextKind::Bank, threshold, None, &|| false)
         })
         .expect("nothing cancels the search")
     }
@@ -94,11 +92,7 @@ impl Lookup {
         let mut hits = self.identifier_hits(index, text);
         match kind {
             TextKind::Identifier | TextKind::Place => {}
-            TextKind::Name => hits.extend(search_name(text)?),
-            TextKind::Bank => {
-                let matches = search_name(text)?.into_iter();
-                hits.extend(matches.filter(|hit| hit.score >= BANK_SCORE_MIN));
-            }
+            TextKind::Name | TextKind::Bank => hits.extend(search_name(text)?),
             TextKind::Address => hits.extend(self.address_hits(index, text, threshold, search_name)?),
         }
         if hits.len() > 1 {

@@ -41,9 +41,15 @@ impl Searcher {
         if key.is_some_and(|key| self.clean_texts.get(key).is_some()) {
             return Some(Vec::new());
         }
+        let is_bank = kind == TextKind::Bank;
         let search_name = |name: &str| {
-            self.index
-                .search_with(name, self.threshold, self.shortlist.as_ref(), is_cancelled)
+            self.index.search_with(
+                name,
+                is_bank,
+                self.threshold,
+                self.shortlist.as_ref(),
+                is_cancelled,
+            )
         };
         let hits = self
             .lookup

@@ -1,12 +1,13 @@
 use crate::samples::{EU_XML, UK_XML, UN};
-use screening::TextKind::{Address, Identifier, Name, Place};
-use screening::{BirthDate, Index, Places, canonical_place, read_list};
+use screening::TextKind::{Address, Bank, Identifier, Name, Place};
+use screening::{BirthDate, Index, Lookup, Places, canonical_place, read_list};
 use std::sync::Arc;
 
 #[test]
 fn countries_are_found_in_numbers_and_at_the_end_of_addresses() {
-    let places =
-        Places::new(["ir", "PRK", "Sudan", "Cuba", "VI", "Crimea"].map(|it| canonical_place(it).unwrap()));
+    let places = Places::new(
+        ["ir", "PRK", "Sudan", "Cuba", "VI", "Crimea", "SY", "AG"].map(|it| canonical_place(it).unwrap()),
+    );
     for (kind, text, expected) in [
         (Identifier, "iban: ir06 2960 0000 0010 0324 2000 01", "IR"),
         (Identifier, "BMJIIRTHXXX", "IR"),
@@ -23,6 +24,22 @@ fn countries_are_found_in_numbers_and_at_the_end_of_addresses() {
         (Address, "12 Cuba Street, Wellington", ""),
         (Address, "Juba, South Sudan", ""),
         (Address, "Pierre, SD 57501", ""),
+        (Address, "Ferdowsi Avenue, Tehran", "IR"),
+        (Address, "Ferdowsi Ave Tehran, 11369", "IR"),
+        (Address, "Obispo 5, La Habana", "CU"),
+        (Place, "Damascus", "SY"),
+        (Place, "평양", "KP"),
+        (Address, "Damascus, Maryland, US", ""),
+        (Address, "Damascus, MD 20872", ""),
+        (Address, "12 rue de Téhéran", ""),
+        (Address, "Paseo de la Habana 12", ""),
+        (Bank, "Bank Foo, Tehran, Iran", "IR"),
+        (Bank, "Bank Foo, Tehran branch", "IR"),
+        (Bank, "Bank Foo, BIC BMJIIRTH", "IR"),
+        (Bank, "Bank Foo, Crimea", "Crimea"),
+        (Bank, "Foo Bank AG", ""),
+        (Bank, "Foo Teachers CU, Ohio", ""),
+        (Name, "Flight to Tehran", ""),
         (Address, "Yalta, CRIMEA 298600", "Crimea"),
     ] {
         assert_eq!(places.find(kind, text).concat(), expected, "{text}");
@@ -170,4 +187,53 @@ fn the_us_list_may_break_a_name_across_lines_and_has_unmarked_nicknames() {
     assert_eq!(list.entries[0].names[0].text, "Quellmar Oil Ltd");
     assert_eq!(list.entries[0].details.identifiers, ["QUELDEFF"]);
     assert!(list.entries[1].names[1].is_weak);
+}
+
+#[test]
+fn a_bank_is_a_hit_unless_its_distinctive_word_is_spelled_differently() {
+    let file = "name,kind\nSBERBANK CAPITAL LLC,entity\nBANK SEPAH,entity\nARIAN BANK,entity\nINDUSTRIAL BANK,entity\n";
+    let index = Index::new([Arc::new(read_list(&[file.as_bytes()]).unwrap())]);
+    let lookup = Lookup::new(&index);
+    for (text, is_hit) in [
+        ("Sberbank", true),
+        ("PAO Sberbank", true),
+        ("PJSC Sberbank", true),
+        ("Sberbank, Moscow", true),
+        ("Sberbank Moscow branch", true),
+        ("Bank Sepa", true),
+        ("Arion Bank", false),
+        ("IndusInd Bank", false),
+    ] {
+        // The lower threshold makes each of them a hit as a party's name.
+        assert!(!lookup.search(&index, Name, text, 0.7).is_empty(), "{text}");
+        let hits = lookup.search(&index, Bank, text, 0.7);
+        assert_eq!(!hits.is_empty(), is_hit, "{text}: {hits:?}");
+    }
+}
+
+#[test]
+fn names_that_are_packed_into_one_are_listed_separately() {
+    let read = |name: &str| read_list(&[format!("name,kind\n\"{name}\",entity\n").as_bytes()]).unwrap();
+    for (name, expected) in [
+        ("QUELLMAR INCLUDING NORVIA", "QUELLMAR|NORVIA"),
+        (
+            "Quellmar, Inc. (a.k.a., Norvia, Inc.)",
+            "Quellmar, Inc.|Norvia, Inc.",
+        ),
+        (
+            "Quellmar (aka Norvia; Dostrand) Ltd",
+            "Quellmar Ltd|Norvia|Dostrand",
+        ),
+        ("Quellmar, formerly known as Norvia (UK)", "Quellmar|Norvia (UK)"),
+        ("Quellmar (including its branches)", "Quellmar"),
+        ("Quellmar Aka Norvia (UK)", ""),
+    ] {
+        let list = read(name);
+        let parts = Vec::from_iter(list.entries[0].names[1..].iter().map(|it| it.text.as_str()));
+        assert_eq!(parts.join("|"), expected);
+    }
+    let index = Index::new([Arc::new(read("HAMAS INCLUDING IZZ-AL-DIN AL-QASSEM"))]);
+    for (text, hits) in [("Hamas", 1), ("Donation to Hamas", 1), ("Trip to the Bahamas", 0)] {
+        assert_eq!(index.search(text, 0.8).len(), hits, "{text}");
+    }
 }

@@ -87,6 +87,18 @@ fn identifiers_are_found_in_remarks() {
             "SWIFT/BIC codes QUELDEFF, QUELGB2L123 (London)",
             "QUELDEFF QUELGB2L123",
         ),
+        ("SWIFT: (1) AADARUMM (2) AADBAEAD", "AADARUMM AADBAEAD"),
+        ("SWIFT: a) AAFARUMM b) AAFBAEAD", "AAFARUMM AAFBAEAD"),
+        (
+            "SWIFT codes: AAAARUMM (Russia), AAABAEAD (UAE)",
+            "AAAARUMM AAABAEAD",
+        ),
+        (
+            "SWIFT/BIC: AACARUMM (head office); AACBAEAD (Dubai branch)",
+            "AACARUMM AACBAEAD",
+        ),
+        ("S.W.I.F.T.: OSTLRUMM", "OSTLRUMM"),
+        ("SWIFT/BIC QUELDEFF; Linked To: QUELBANK", "QUELDEFF"),
         ("Uses DE89 3704 0044 0532 0130 00.", "DE89370400440532013000"),
         ("Account no. 12-3456 78, 2019", "12345678"),
         ("Opened an account in 2019. ID 1027739051009.", ""),

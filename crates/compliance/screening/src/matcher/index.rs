@@ -61,7 +61,7 @@ impl Index {
     /// The whole of `name` is searched, in time that is linear in its length. See
     /// [`NAME_BYTES_MAX`](crate::NAME_BYTES_MAX). A [`Searcher`](crate::Searcher) is faster for many names.
     pub fn search(&self, name: &str, threshold: f32) -> Vec<Hit> {
-        self.search_with(name, threshold, None, &|| false)
+        self.search_with(name, false, threshold, None, &|| false)
             .expect("nothing cancels the search")
     }
 
@@ -69,12 +69,14 @@ impl Index {
     pub(crate) fn search_with(
         &self,
         name: &str,
+        is_bank: bool,
         threshold: f32,
         shortlist: Option<&Shortlist>,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Option<Vec<Hit>> {
         let mut best = Search {
             index: self,
+            is_bank,
             threshold,
             shortlist,
             is_cancelled,

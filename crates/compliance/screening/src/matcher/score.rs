@@ -9,7 +9,7 @@ use super::lexicon::is_lineage_particle;
 use super::name::{Name, Role, Token};
 use super::spelling::Distance;
 use super::vocabulary::Uses;
-use super::words::Script;
+use super::words::{Reading, Script};
 use super::{Positions, ends, positions, span};
 
 /// The penalty for names that contradict each other, or that share too little to be compared.
@@ -164,6 +164,24 @@ impl Match<'_> {
         let is_distinctive = self.is_entity && words().any(|token| token.weight > 1.0);
         let is_identified = paired().count() > 1 || only_generic_differs || is_distinctive;
         !is_identified || self.is_weak || lacks_words && words().count() == 0
+    }
+
+    /// Whether the match rests on a distinctive word that is spelled differently, and none is equal or cut short.
+    pub fn is_respelled(&self, reading: Reading) -> bool {
+        let letters = |name: &Name, set| -> String { name.at(set).map(|it| &*it.spelling.text).collect() };
+        let differs = |pair: &Pair| match pair.relation {
+            Relation::Spelling(0) => false,
+            // The "Indus" of "IndusInd" is not "Industrial" cut short.
+            _ if reading == Reading::Separated => true,
+            Relation::Spelling(_) => {
+                !letters(self.listed, pair.listed).starts_with(&letters(self.query, pair.query))
+            }
+            _ => false,
+        };
+        let is_distinctive =
+            |pair: &&Pair| pair.query & self.query.words != 0 || pair.listed & self.listed.words != 0;
+        let mut distinctive = self.alignment.pairs.iter().filter(is_distinctive).peekable();
+        distinctive.peek().is_some() && distinctive.all(differs)
     }
 
     pub fn order(&self) -> Order {

@@ -25,9 +25,13 @@ const OVERLAP_MAX: usize = 32;
 const CONTINUED_WORDS_MIN: u32 = 6;
 /// How many candidates are scored between two checks for cancellation.
 const CANDIDATES_PER_CHECK: usize = 64;
+/// The least score of a bank's name that only resembles the listed one.
+const RESPELLED_BANK_SCORE_MIN: f32 = 0.9;
 
 pub(super) struct Search<'a> {
     pub index: &'a Index,
+    /// Whether the query is a bank's name.
+    pub is_bank: bool,
     pub threshold: f32,
     /// Without it, no candidate is pruned by an upper bound of its score.
     pub shortlist: Option<&'a Shortlist>,
@@ -115,7 +119,9 @@ impl Search<'_> {
             };
             // A threshold that is not a number lets every match through, rather than none.
             let is_too_low = |score| score < self.threshold || score <= known_score;
-            if is_too_low(score) {
+            if is_too_low(score)
+                || self.is_bank && score < RESPELLED_BANK_SCORE_MIN && found.is_respelled(reading)
+            {
                 continue;
             }
             let hit =

@@ -1,5 +1,6 @@
 //! Collects the records of any format into a list, and applies the checks that all formats share.
 
+use super::packed_names;
 use crate::error::{ListError, quoted};
 use crate::list::{Details, Entry, EntryKind, List, ListedName, Source};
 use crate::{LIST_NAMES_MAX, NAME_BYTES_MAX, READING_BYTES_MAX, birth, identifier};
@@ -89,8 +90,22 @@ pub(super) struct EntryBuilder {
 }
 
 impl EntryBuilder {
-    /// Adds a name, unless the entry has it already or it has no letter or digit.
+    /// Adds a name, and as aliases the names that are packed into it.
     pub fn name(&mut self, text: &str, name_type: NameType) -> Result<(), ListError> {
+        self.single_name(text, name_type)?;
+        for part in packed_names::parts(text) {
+            // One word for a person is a nickname.
+            let is_nickname = self.entry.kind == EntryKind::Individual && !part.contains(' ');
+            self.single_name(
+                &part,
+                NameType::alias(is_nickname || name_type == NameType::WeakAlias),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Adds a name, unless the entry has it already or it has no letter or digit.
+    fn single_name(&mut self, text: &str, name_type: NameType) -> Result<(), ListError> {
         self.check_limits(text, self.entry.names.len())?;
         if !text.chars().any(char::is_alphanumeric) {
             return Ok(());

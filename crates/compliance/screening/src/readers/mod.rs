@@ -6,6 +6,7 @@ mod date;
 mod eu;
 mod ignored;
 mod ofac;
+mod packed_names;
 mod uk;
 mod un;
 mod unread;

@@ -162,6 +162,21 @@ pub struct Party {
     pub postal_address: Vec<(String, String)>,
     /// `CtryOfRes`. A valid file has at most one.
     pub countries_of_residence: Vec<String>,
+    /// What the party's other elements state, such as `CtctDtls`.
+    pub related: Vec<RelatedDetails>,
+}
+
+/// What one element that plays no part in booking says about people and places. Only sanctions screening reads it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RelatedDetails {
+    /// Every `Nm`.
+    pub names: Vec<String>,
+    /// Every BIC.
+    pub bics: Vec<String>,
+    /// The parts of all addresses, in the form of [`Party::postal_address`].
+    pub postal_address: Vec<(String, String)>,
+    /// Free text, in the file's order.
+    pub descriptions: Vec<String>,
 }
 
 /// The addresses of banks and their branches in the form of [`Party::postal_address`], by a role such as `creditor_agent`.
@@ -241,12 +256,16 @@ pub struct Batch {
     pub debtor_agent: Agent,
     /// `UltmtDbtr`: the default for payments that do not have their own.
     pub ultimate_debtor: Party,
-    /// The names of the debtor's bank and account, and of the banks that forward the file or bear its charges.
+    /// The name of the debtor's account.
     pub other_names: Vec<String>,
+    /// The names of the debtor's bank, and of the banks that forward the file or bear its charges.
+    pub bank_names: Vec<String>,
     /// The BICs of the latter, and the account of the debtor's bank.
     pub other_agents: Vec<String>,
     /// The addresses of these banks.
     pub agent_addresses: AgentAddresses,
+    /// What the batch's other elements state, such as `InstrForDbtrAgt`.
+    pub related: Vec<RelatedDetails>,
     /// `BtchBookg`: whether the debtor wants a single statement entry for the batch.
     pub batch_booking: bool,
     /// The payments, in file order.
@@ -269,8 +288,10 @@ impl Batch {
             debtor_agent: self.debtor_agent.clone(),
             ultimate_debtor: self.ultimate_debtor.clone(),
             other_names: self.other_names.clone(),
+            bank_names: self.bank_names.clone(),
             other_agents: self.other_agents.clone(),
             agent_addresses: self.agent_addresses.clone(),
+            related: self.related.clone(),
             batch_booking: self.batch_booking,
             payments: Vec::new(),
             issues: self.issues.clone(),
@@ -305,12 +326,16 @@ pub struct Payment {
     pub ultimate_debtor: Party,
     /// `UltmtCdtr`.
     pub ultimate_creditor: Party,
-    /// The names of the creditor's bank and account, of intermediary banks, and of the parties in `RmtInf`.
+    /// The name of the creditor's account.
     pub other_names: Vec<String>,
+    /// The names of the creditor's bank and of intermediary banks.
+    pub bank_names: Vec<String>,
     /// The BICs and account numbers of intermediary banks.
     pub other_agents: Vec<String>,
     /// The addresses of the creditor's bank and of intermediary banks.
     pub agent_addresses: AgentAddresses,
+    /// What the payment's other elements state, such as `RgltryRptg` or `RmtInf/Strd/Invcr`.
+    pub related: Vec<RelatedDetails>,
     /// `RmtInf`: lines and references, as text.
     pub remittance: Vec<String>,
     /// `RmtInf/Strd/CdtrRefInf`. Each reference also appears in `remittance`.

@@ -57,6 +57,7 @@ const NAME_PARTS: [&str; 7] = [
 ];
 
 const WORDS_IN_LIST_MAX: usize = 6;
+const BIC_CHARS_MAX: usize = 11;
 
 /// A text to screen, and the dotted path of its field.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,10 +84,11 @@ impl Name {
     pub(crate) fn kind_of_location(&self) -> Option<TextKind> {
         if self.kind != TextKind::Name {
             // The codes of states and short postcodes look like those of countries.
-            let is_other_code = self.text.trim().len() <= 3
-                && !["country", "ctry", "line"]
-                    .iter()
-                    .any(|it| fold(&self.field).contains(it));
+            let is_other_code = self.text.trim().len() <= 3 && {
+                let field = fold(&self.field);
+                !["country", "ctry", "line"].iter().any(|it| field.contains(it))
+                    && !kinds::is_residence(&field)
+            };
             return (!is_other_code).then_some(self.kind);
         }
         let kind = self
@@ -99,7 +101,14 @@ impl Name {
                 || !self.text.contains(char::is_lowercase)
                 || self.text.contains(char::is_numeric)
         })
-        .or(Some(TextKind::Name))
+        .or_else(|| Some(self.kind_of_search()))
+    }
+
+    /// Whether the text is several words under a bank's key, and longer than a BIC. It may then hold a code, a place or both.
+    pub(crate) fn describes_bank(&self) -> bool {
+        self.text.contains([' ', ','])
+            && self.text.chars().filter(|it| it.is_alphabetic()).count() > BIC_CHARS_MAX
+            && self.kind_of_search() == TextKind::Bank
     }
 
     /// How the lists are searched for the text.
@@ -247,7 +256,10 @@ impl Walker<'_> {
                 self.others.push(Name { kind, ..stated() });
                 kinds::is_agent(&fold(path)) && kinds::may_name_bank(text)
             }
-            None => self.role == Role::FreeText,
+            None => {
+                self.role == Role::FreeText
+                    && (fields::may_hold_name(text) || !fields::is_end_to_end_id(&fold(path)))
+            }
         };
         if is_free_text {
             self.others.push(Name {
@@ -548,6 +560,64 @@ mod tests {
         found.sort_by(|left, right| left.text.cmp(&right.text));
         let banks = Vec::from_iter(found.iter().map(|it| it.text.as_str()));
         assert_eq!(banks, ["A Bank", "B", "C", "D"]);
+    }
+
+    #[test]
+    fn iso_keys_count_as_the_default_field_that_they_stand_for() {
+        let json = br#"{"RmtInf":{"Ustrd":"A"},"InstrInf":"B","PmtId":{"EndToEndId":"Anna Berg"}}"#;
+        for (removed, expected) in [
+            (&[][..], &["A", "B", "Anna Berg"][..]),
+            (&["reference", "remittance"], &["B"]),
+        ] {
+            let found = find(json, &TextFields::with(&[], removed)).unwrap();
+            assert_eq!(Vec::from_iter(found.iter().map(|it| it.text.as_str())), expected);
+            assert!(found.iter().all(|it| it.is_free_text));
+        }
+    }
+
+    #[test]
+    fn an_end_to_end_id_is_searched_only_if_it_may_hold_a_name() {
+        for (id, is_searched) in [
+            ("E2E-123456", false),
+            ("INV 2027/0017", false),
+            ("NOTPROVIDED", false),
+            ("3fa85f64-5717-4562-b3fc-2c963f66afa6", false),
+            ("Torvald Quenzik", true),
+            ("17-LI_NA", true),
+            ("17ZORVEX2027", true),
+            ("Квензик", true),
+        ] {
+            let json = format!(r#"{{"end_to_end_id":"{id}"}}"#);
+            let found = find(json.as_bytes(), &TextFields::with(&[], &[])).unwrap();
+            assert_eq!(found.len(), usize::from(is_searched), "{id}");
+        }
+    }
+
+    #[test]
+    fn residences_and_the_names_of_banks_can_reveal_a_country() {
+        use TextKind::{Bank, Place};
+        for (json, expected) in [
+            (r#"{"residence":"IR"}"#, Some(Place)),
+            (r#"{"domicile_code":"IR"}"#, Some(Place)),
+            (r#"{"Cdtr":{"CtryOfRes":"IR"}}"#, Some(Place)),
+            (r#"{"tax_residencies":["IR"]}"#, Some(Place)),
+            (r#"{"related_postal_address":{"country":["IR"]}}"#, Some(Place)),
+            (r#"{"residence":{"state":"MD"}}"#, None),
+            (r#"{"creditor_agent_name":"Bank Foo, Iran"}"#, Some(Bank)),
+            (r#"{"bank_names":["Bank Foo, Iran"]}"#, Some(Bank)),
+            (
+                r#"{"CdtrAgt":{"FinInstnId":{"Nm":"Bank Foo, Iran"}}}"#,
+                Some(Bank),
+            ),
+            (r#"{"creditor_name":"Air Iran"}"#, Some(TextKind::Name)),
+        ] {
+            let found = find(json.as_bytes(), &TextFields::default()).unwrap();
+            assert_eq!(found[0].kind_of_location(), expected, "{json}");
+        }
+        for (text, expected) in [("BANK FOO, TEHRAN, IRAN", true), ("QUEL GB MM", false)] {
+            let name = Name::new("creditor_agent".to_owned(), text.to_owned());
+            assert_eq!(name.describes_bank(), expected, "{text}");
+        }
     }
 
     #[test]

@@ -5,7 +5,9 @@
 use crate::planning::plan::PaymentView;
 use crate::readers::postal_address::PARTS;
 use jiff::civil::Date;
-use payment_model::{AccountRef, Agent, CreditorReference, Party, SourceFormat, StatedAccount, ids};
+use payment_model::{
+    AccountRef, Agent, CreditorReference, Party, RelatedDetails, SourceFormat, StatedAccount, ids,
+};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -296,16 +298,18 @@ fn references_json(references: &[CreditorReference]) -> Vec<Value> {
 /// What is kept of a party's address if the whole addresses do not fit. Its other lines are in `address_lines`.
 const ESSENTIAL_KEYS: [&str; 3] = ["town", "region", "country"];
 
-/// The addresses of the parties and banks, and the parties' countries of residence. Country rules read them.
+/// The addresses of the parties and banks, the parties' countries of residence, and the [`related_fields`].
 fn place_fields(view: PaymentView<'_>, is_whole: bool) -> Map<String, Value> {
     let PaymentView {
         file, batch, payment, ..
     } = view;
-    let ultimate_debtor = match payment.ultimate_debtor == Party::default() {
-        true => &batch.ultimate_debtor,
-        false => &payment.ultimate_debtor,
-    };
-    let mut fields = Map::new();
+    let own = &payment.ultimate_debtor;
+    let is_stated = own.name.is_some()
+        || own.id.is_some()
+        || !own.postal_address.is_empty()
+        || !own.countries_of_residence.is_empty();
+    let ultimate_debtor = if is_stated { own } else { &batch.ultimate_debtor };
+    let mut fields = related_fields(view);
     for (role, party) in [
         ("initiator", &file.initiator),
         ("debtor", &batch.debtor),
@@ -327,6 +331,60 @@ fn place_fields(view: PaymentView<'_>, is_whole: bool) -> Map<String, Value> {
         if !parts.is_empty() {
             fields.insert(format!("{role}_postal_address"), address_json(parts).into());
         }
+    }
+    fields
+}
+
+/// The names of the banks, and what the elements that play no part in booking state.
+fn related_fields(view: PaymentView<'_>) -> Map<String, Value> {
+    let PaymentView {
+        file, batch, payment, ..
+    } = view;
+    let sources = [
+        &file.initiator.related,
+        &batch.debtor.related,
+        &batch.ultimate_debtor.related,
+        &batch.related,
+        &payment.ultimate_debtor.related,
+        &payment.creditor.related,
+        &payment.ultimate_creditor.related,
+        &payment.related,
+    ];
+    // Each of a payment's invoices may repeat the same parties. Lines keep their order, because a name may continue.
+    let mut seen = BTreeSet::new();
+    let related: Vec<&RelatedDetails> = sources
+        .into_iter()
+        .flatten()
+        .filter(|it| seen.insert(*it))
+        .collect();
+    let parties = [&file.initiator.name, &batch.debtor.name, &payment.creditor.name];
+    let names: BTreeSet<&String> = related
+        .iter()
+        .flat_map(|it| &it.names)
+        .filter(|name| !parties.iter().any(|party| party.as_ref() == Some(*name)))
+        .collect();
+    let bics: BTreeSet<&String> = related.iter().flat_map(|it| &it.bics).collect();
+    let banks = batch.bank_names.iter().chain(&payment.bank_names);
+    let banks: BTreeSet<&String> = banks.filter(|name| !name.is_empty()).collect();
+    let descriptions: Vec<&String> = related.iter().flat_map(|it| &it.descriptions).collect();
+    let lists = [
+        ("bank_names", Vec::from_iter(banks)),
+        ("related_bics", Vec::from_iter(bics)),
+        ("related_descriptions", descriptions),
+        ("related_names", Vec::from_iter(names)),
+    ];
+    let mut fields: Map<String, Value> = lists
+        .into_iter()
+        .filter(|(_, texts)| !texts.is_empty())
+        .map(|(key, texts)| (key.to_owned(), json!(texts)))
+        .collect();
+    let parts: Vec<(String, String)> = related
+        .iter()
+        .flat_map(|it| &it.postal_address)
+        .cloned()
+        .collect();
+    if !parts.is_empty() {
+        fields.insert("related_postal_address".to_owned(), address_json(&parts).into());
     }
     fields
 }

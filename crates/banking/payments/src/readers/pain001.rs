@@ -8,6 +8,7 @@
 
 mod agents;
 mod batch;
+mod related;
 mod remittance;
 
 use crate::readers::verified_file::VerifiedFile;
@@ -413,7 +414,7 @@ fn parse_party(cursor: &mut Cursor<'_>) -> Result<Party, PaymentsError> {
                 _ => Ok(()),
             })
         }),
-        _ => Ok(()),
+        element => related::read(cursor, element, &mut party.related),
     })?;
     Ok(party)
 }

@@ -185,6 +185,66 @@ fn interrupted_import_is_completed_by_the_next_one() {
 }
 
 #[test]
+fn texts_that_play_no_part_in_booking_are_stored_and_do_not_change_a_payments_identity() {
+    let file = |extra_xml: &str| {
+        let mut payment = test_payment("E1", "100", "EUR", &own_iban(2));
+        payment.extra_xml = extra_xml.to_owned();
+        pain001("M1", &own_iban(1), &[payment])
+    };
+    let import = |files: &[&str]| {
+        let mut ledger = MemoryLedger::default();
+        fund(&mut ledger, &[(&own_iban(1), "EUR", "500.00")]);
+        for (xml, expected) in files.iter().zip(["ACSC", "again"]) {
+            let report = import_xml(&mut ledger, xml).expect("the import succeeds");
+            assert_eq!(statuses(&report), [expected], "{xml}");
+        }
+        let stored = ledger
+            .applied_transfers(|_| true)
+            .last()
+            .expect("the payment is booked");
+        (stored.transfer.id, stored.metadata_json())
+    };
+    let plain = file("");
+    let plain_id = import(&[&plain]).0;
+    let before = |tag: &str, xml: &str| plain.replacen(tag, &format!("{xml}{tag}"), 1);
+    let (text, name, country) = (
+        "/related_descriptions/0",
+        "/related_names/0",
+        "/related_postal_address/country",
+    );
+    let instruction = "<InstrForDbtrAgt>X</InstrForDbtrAgt>";
+    let invoice = "<Strd><Invcr><Nm>Harbour Supplies</Nm><PstlAdr><Ctry>X</Ctry></PstlAdr></Invcr></Strd>";
+    #[rustfmt::skip]
+    let examples = [
+        (file("<InstrForCdtrAgt><InstrInf>X</InstrInf></InstrForCdtrAgt>"), text),
+        (file(instruction), text),
+        (before("<CdtTrfTxInf>", instruction), text),
+        (file("<RgltryRptg>stray<Dtls><Inf>X</Inf></Dtls></RgltryRptg>"), text),
+        (before("</Cdtr>", "<CtctDtls><Nm>X</Nm></CtctDtls>"), name),
+        (before("</Dbtr>", "<CtctDtls><Nm>X</Nm></CtctDtls>"), name),
+        (file("<CdtrAgtAcct><Nm>X</Nm></CdtrAgtAcct>"), name),
+        (file("<Tax><Dbtr><Authstn><Nm>X</Nm></Authstn></Dbtr></Tax>"), name),
+        (file("<RltdRmtInf><RmtLctnDtls><PstlAdr><Adr><Ctry>X</Ctry></Adr></PstlAdr></RmtLctnDtls></RltdRmtInf>"), country),
+        (file("<RmtInf><Strd><GrnshmtRmt><Grnshee><CtryOfRes>X</CtryOfRes></Grnshee></GrnshmtRmt></Strd></RmtInf>"), country),
+        (file(&format!("<RmtInf>{}</RmtInf>", invoice.repeat(500))), country),
+    ];
+    for (xml, pointer) in examples {
+        let (id, metadata) = import(&[&xml]);
+        assert_eq!(
+            metadata.pointer(pointer).and_then(|it| it.as_str()),
+            Some("X"),
+            "{xml}"
+        );
+        assert!(metadata["whole_sha256"].is_null(), "{xml}");
+        assert_eq!(id, plain_id);
+        import(&[&plain, &xml]);
+    }
+    let too_long = file(&instruction.replace('X', &"n".repeat(5_000)));
+    assert_eq!(import(&[&too_long]).1["names_omitted"], true);
+    import(&[&plain, &too_long]);
+}
+
+#[test]
 fn the_addresses_of_banks_are_stored_and_do_not_change_a_payments_identity() {
     let address = "<PstlAdr><TwnNm>Tehran</TwnNm><Ctry>IR</Ctry></PstlAdr>";
     let file = |banks: &str, residence: &str| {
@@ -223,7 +283,7 @@ fn the_addresses_of_banks_are_stored_and_do_not_change_a_payments_identity() {
         );
     }
     assert_eq!(metadata["creditor_country_of_residence"], "IR");
-    assert_eq!(metadata["other_names"][0], "Harbour");
+    assert_eq!(metadata["bank_names"][0], "Harbour");
     assert_eq!(import(&[&file("", ""), &whole]).0, id);
 
     let (_, metadata) = import(&[&whole.replace("Tehran", &"n".repeat(1_500))]);

@@ -4,6 +4,40 @@ use super::fold;
 use controls_state::compliance::{DEFAULT_FIELDS, ScreeningSettings};
 use std::collections::BTreeSet;
 
+const END_TO_END_ID: &str = "endtoendid";
+/// The endings of ISO 20022 keys, each with the default field that it counts as.
+const ISO_KEYS: [(&str, &str); 5] = [
+    ("addtlinf", "description"),
+    ("instrinf", "description"),
+    (END_TO_END_ID, "reference"),
+    ("rmtinf", "remittance"),
+    ("ustrd", "remittance"),
+];
+/// A shorter word that stands alone in an id is taken for an abbreviation.
+const LONE_WORD_LETTERS_MIN: usize = 5;
+
+/// Whether a folded key or path leads to an end-to-end id.
+pub(super) fn is_end_to_end_id(path: &str) -> bool {
+    path.ends_with(END_TO_END_ID)
+}
+
+/// Whether an id has enough letters to hold a name. Every payment has its own id, so no cache would spare the search.
+pub(super) fn may_hold_name(id: &str) -> bool {
+    if !id.is_ascii() {
+        return true;
+    }
+    let is_number = |part: &str| {
+        part.bytes().all(|it| it.is_ascii_hexdigit()) && part.bytes().any(|it| it.is_ascii_digit())
+    };
+    let mut words = id
+        .split(|it: char| !it.is_ascii_alphanumeric())
+        .filter(|part| !is_number(part))
+        .flat_map(|part| part.split(|it: char| it.is_ascii_digit()))
+        .filter(|word| word.len() > 1 && *word != "NOTPROVIDED");
+    let first = words.next().unwrap_or_default();
+    first.len() >= LONE_WORD_LETTERS_MIN || words.next().is_some()
+}
+
 /// The fields that the settings put into force. The default value has none.
 #[derive(Default)]
 pub(crate) struct TextFields {
@@ -40,12 +74,15 @@ impl TextFields {
         !self.added.is_empty() && (self.added.contains(key) || self.added.contains(&fold(path)))
     }
 
-    /// Whether a folded key is a default field or a variant of one, such as `payment_reference` or `remittance_info`.
+    /// Whether a folded key is a default field or a variant of one, such as `payment_reference` or `RmtInf`.
     pub(super) fn is_free_text(&self, key: &str) -> bool {
         let stem = key.trim_end_matches(|it: char| it.is_ascii_digit());
         let stem = stem.strip_suffix('s').unwrap_or(stem);
         let is_variant = |field: &&str| stem.starts_with(*field) || stem.ends_with(*field);
-        self.defaults.iter().any(is_variant) && !stem.ends_with("preference")
+        let is_iso_key = ISO_KEYS
+            .iter()
+            .any(|(ending, field)| stem.ends_with(*ending) && self.defaults.contains(field));
+        is_iso_key || self.defaults.iter().any(is_variant) && !stem.ends_with("preference")
     }
 }
 

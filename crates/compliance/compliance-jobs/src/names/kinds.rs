@@ -13,7 +13,7 @@ const IDENTIFIER_PARTS: &[&str] = &[
 ];
 #[rustfmt::skip]
 const BANK_ROLES: &[&str] = &[
-    "cdtragt", "creditoragent", "dbtragt", "debtoragent", "fininstnid", "intermediaryagent", "intrmyagt", "otheragent",
+    "brnchid", "cdtragt", "creditoragent", "dbtragt", "debtoragent", "fininstnid", "intermediaryagent", "intrmyagt", "otheragent",
 ];
 const ADDRESS_ENDINGS: &[&str] = &["addr", "addres", "addresse", "adr", "careof", "street"];
 /// The endings of the keys that look like those of a party, but name a place.
@@ -30,9 +30,17 @@ const PLACE_NAMES: &[&str] = &[
 const REGIONS: &[&str] = &[
     "city", "country", "ctry", "postalcode", "postcode", "province", "region", "state", "town", "zip",
 ];
+/// Without a final `s`.
+const RESIDENCES: &[&str] = &["ctryofre", "domicile", "residence", "residencie", "residency"];
 
 fn ends_in(key: &str, endings: &[&str]) -> bool {
     endings.iter().any(|ending| key.ends_with(ending))
+}
+
+/// Whether a key or path leads to a country of residence, as `tax_residence` and `domicile_code` do.
+pub(super) fn is_residence(path: &str) -> bool {
+    let stem = path.trim_end_matches(|it: char| it.is_ascii_digit() || it == 's');
+    ends_in(stem.strip_suffix("code").unwrap_or(stem), RESIDENCES)
 }
 
 pub(super) fn names_place(key: &str) -> bool {
@@ -48,7 +56,9 @@ pub(super) fn is_agent(key: &str) -> bool {
 /// Whether a folded path leads to the name of a bank in the chain. A plain `agent` may be a person.
 pub(super) fn is_bank(path: &str) -> bool {
     let letters = path.replace(|it: char| !it.is_alphabetic(), "");
-    let owner = ["name", "nm"].iter().find_map(|it| letters.strip_suffix(it));
+    let owner = ["name", "names", "nm"]
+        .iter()
+        .find_map(|it| letters.strip_suffix(it));
     let owner = owner.unwrap_or(&letters);
     owner.ends_with("bank") || ends_in(owner.trim_end_matches('s'), BANK_ROLES)
 }
@@ -81,7 +91,10 @@ pub(super) fn of(key: &str, parent: Option<TextKind>) -> Option<TextKind> {
     let is_address = ends_in(stem, ADDRESS_ENDINGS) && key != "ipaddress" && !key.ends_with("emailaddress")
         || names_place(stem)
         || parent == Some(TextKind::Address) && !REGIONS.contains(&stem);
-    let is_place = ends_in(owner, REGIONS) || stem.contains("countryof") || parent == Some(TextKind::Place);
+    let is_place = ends_in(owner, REGIONS)
+        || stem.contains("countryof")
+        || is_residence(key)
+        || parent == Some(TextKind::Place);
     is_address
         .then_some(TextKind::Address)
         .or(is_place.then_some(TextKind::Place))

@@ -4,7 +4,7 @@ use super::Screener;
 use super::search::Suspect;
 use crate::names::{Name, fold};
 use controls_state::compliance::CountryAction;
-use screening::Places;
+use screening::{Places, TextKind};
 use std::collections::{BTreeMap, BTreeSet};
 
 const PARTIES: [&str; 2] = ["creditor", "debtor"];
@@ -47,12 +47,11 @@ impl Screener {
                 continue;
             }
             let party = PARTIES.into_iter().find(|party| field.starts_with(*party));
-            for place in rules
-                .places
-                .find(kind, &text.text)
-                .into_iter()
-                .filter(|place| seen.insert((party, *place)))
-            {
+            let mut places = rules.places.find(kind, &text.text);
+            if kind == TextKind::Identifier && text.describes_bank() {
+                places.extend(rules.places.find(TextKind::Bank, &text.text));
+            }
+            for place in places.into_iter().filter(|place| seen.insert((party, *place))) {
                 let is_review = rules.actions[place] == CountryAction::Review;
                 let rule = if is_review { "review" } else { "refuse" };
                 suspects.push(Suspect {

@@ -3,7 +3,7 @@
 use super::agents::{AgentTexts, parse_agent, read_other_agent};
 use super::{
     RawTotals, issue_at, parse_account, parse_declared_totals, parse_party, read_code_into, read_id_into,
-    remittance,
+    related, remittance,
 };
 use bank_files::xml::Cursor;
 use payment_model::{
@@ -85,12 +85,14 @@ pub(super) fn parse_batch(
             "DbtrAgt" => {
                 let texts = AgentTexts {
                     role: "debtor_agent",
-                    names: &mut batch.other_names,
+                    names: &mut batch.bank_names,
                     addresses: &mut batch.agent_addresses,
                 };
                 batch.debtor_agent = parse_agent(cursor, Reason::DebtorAgent, &mut batch.issues, texts)?;
             }
-            "DbtrAgtAcct" => cursor.collect_texts(&["IBAN", "Id"], &mut batch.other_agents)?,
+            "DbtrAgtAcct" => {
+                related::read_account_of_agent(cursor, &mut batch.other_agents, &mut batch.related)?;
+            }
             "ChrgsAcctAgt" => read_agent_of_batch(cursor, "charges_agent", &mut batch)?,
             "CdtTrfTxInf" => {
                 let index = payment_count;
@@ -108,7 +110,7 @@ pub(super) fn parse_batch(
                     bytes_read: cursor.bytes_read(),
                 }))?;
             }
-            _ => {}
+            element => related::read(cursor, element, &mut batch.related)?,
         }
         Ok(())
     })?;
@@ -150,7 +152,7 @@ pub(super) fn read_agent_of_batch(
 ) -> Result<(), PaymentsError> {
     let texts = AgentTexts {
         role,
-        names: &mut batch.other_names,
+        names: &mut batch.bank_names,
         addresses: &mut batch.agent_addresses,
     };
     read_other_agent(cursor, texts, &mut batch.other_agents)
@@ -216,7 +218,7 @@ fn parse_payment(cursor: &mut Cursor<'_>, number: usize) -> Result<Payment, Paym
             "CdtrAgt" => {
                 let texts = AgentTexts {
                     role: "creditor_agent",
-                    names: &mut payment.other_names,
+                    names: &mut payment.bank_names,
                     addresses: &mut payment.agent_addresses,
                 };
                 payment.creditor_agent =
@@ -226,13 +228,13 @@ fn parse_payment(cursor: &mut Cursor<'_>, number: usize) -> Result<Payment, Paym
                 let role = element.replace("IntrmyAgt", "intermediary_agent_");
                 let texts = AgentTexts {
                     role: &role,
-                    names: &mut payment.other_names,
+                    names: &mut payment.bank_names,
                     addresses: &mut payment.agent_addresses,
                 };
                 read_other_agent(cursor, texts, &mut payment.other_agents)?;
             }
             "IntrmyAgt1Acct" | "IntrmyAgt2Acct" | "IntrmyAgt3Acct" | "CdtrAgtAcct" => {
-                cursor.collect_texts(&["IBAN", "Id"], &mut payment.other_agents)?
+                related::read_account_of_agent(cursor, &mut payment.other_agents, &mut payment.related)?;
             }
             "Cdtr" => payment.creditor = parse_party(cursor)?,
             "CdtrAcct" => {
@@ -247,7 +249,7 @@ fn parse_payment(cursor: &mut Cursor<'_>, number: usize) -> Result<Payment, Paym
             "UltmtCdtr" => payment.ultimate_creditor = parse_party(cursor)?,
             "Purp" => read_code_into(cursor, &mut payment.purpose)?,
             "RmtInf" => remittance::parse_remittance(cursor, &mut payment)?,
-            _ => {}
+            element => related::read(cursor, element, &mut payment.related)?,
         }
         Ok(())
     })?;

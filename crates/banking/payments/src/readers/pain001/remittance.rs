@@ -3,7 +3,7 @@
 //! The lines are stored with the transfer, so their selection and order must never change: the same payment
 //! would look like a different one.
 
-use super::read_code_into;
+use super::{read_code_into, related};
 use bank_files::xml::Cursor;
 use payment_model::{CreditorReference, Payment, PaymentsError, SettledDocument};
 
@@ -12,7 +12,7 @@ pub(super) fn parse_remittance(cursor: &mut Cursor<'_>, payment: &mut Payment) -
     cursor.visit_children(|cursor, tag| match tag.name() {
         "Ustrd" => read_line(cursor, &mut payment.remittance).map(drop),
         "Strd" => parse_structured(cursor, payment),
-        _ => Ok(()),
+        element => related::read(cursor, element, &mut payment.related),
     })
 }
 
@@ -32,12 +32,11 @@ fn parse_structured(cursor: &mut Cursor<'_>, payment: &mut Payment) -> Result<()
                 document_numbers.extend(read_line(cursor, &mut payment.remittance)?);
                 Ok(())
             }
-            _ => Ok(()),
+            element => related::read(cursor, element, &mut payment.related),
         }),
         "RfrdDocAmt" => parse_document_amounts(cursor, &mut document),
-        "Invcr" | "Invcee" | "GrnshmtRmt" => cursor.collect_texts(&["Nm"], &mut payment.other_names),
         "AddtlRmtInf" => read_line(cursor, &mut payment.remittance).map(drop),
-        _ => Ok(()),
+        element => related::read(cursor, element, &mut payment.related),
     })?;
     document.number = Some(document_numbers.join(", ")).filter(|number| !number.is_empty());
     if document != SettledDocument::default() {

@@ -30,17 +30,20 @@ pub struct Currency {
     pub ledger: LedgerId,
     /// The number of decimals in amounts.
     pub scale: u8,
-    /// The display name.
-    pub name: String,
+    /// The ledger's name, if the mapping states one.
+    pub name: Option<String>,
 }
 
 impl Currency {
-    /// The description to store in the ledger.
+    /// The description to store in the ledger. Unless the mapping states a name, a ledger that is among `stored` keeps its own, and
+    /// any other is named after the currency.
     #[must_use]
-    pub fn description(&self) -> LedgerDescription {
+    pub fn description(&self, stored: &[LedgerDescription]) -> LedgerDescription {
+        let current = stored.iter().find(|it| it.ledger == self.ledger);
+        let name = self.name.as_ref().or(current.map(|it| &it.name));
         LedgerDescription {
             ledger: self.ledger,
-            name: self.name.clone(),
+            name: name.unwrap_or(&self.code).clone(),
             currency: self.code.clone(),
             scale: self.scale,
         }

@@ -385,9 +385,10 @@ impl LedgerPort for GrpcPort {
     fn ledger_descriptions(&mut self) -> Result<Vec<LedgerDescription>, PortError> {
         let described = self
             .remote()
-            .ledger_descriptions()
+            .list_ledgers()
             .map_err(port_error)?
-            .into_values();
+            .into_iter()
+            .filter(|it| it.scale > 0 || !it.currency.is_empty() || !it.name.is_empty());
         described
             .map(convert::description_from_wire)
             .collect::<Result<_, _>>()

@@ -191,8 +191,9 @@ impl<'a> Review<'a> {
                     self.record_change(now, &command.encode());
                 }
                 if block.rules_version >= ledger::CONTROLS_SINCE {
-                    self.controls
-                        .record_access(&before, &self.access, now, command, result);
+                    self.change_controls(block, now, |controls, access| {
+                        controls.record_access(&before, access, now, command, result);
+                    });
                 }
             }
             Command::Shard(step) => {
@@ -230,6 +231,34 @@ impl<'a> Review<'a> {
         Ok(())
     }
 
+    /// Notes what a change turns on or off. The audit trail also starts as a side effect: with the first administrator, or when an
+    /// upgraded ledger adopts the defaults.
+    fn change_controls(
+        &mut self,
+        block: &Block,
+        now: TimestampNs,
+        change: impl FnOnce(&mut Controls, &Access),
+    ) {
+        let switches = |it: &Controls| {
+            [
+                ("Approval", it.approval().is_some()),
+                ("The audit trail", it.is_audit_enabled()),
+            ]
+        };
+        let before = switches(&self.controls);
+        change(&mut self.controls, &self.access);
+        for ((_, was_on), (name, is_on)) in before.into_iter().zip(switches(&self.controls)) {
+            if was_on != is_on {
+                let state = if is_on { "on" } else { "off" };
+                self.findings.notes.push(format!(
+                    "{name} was turned {state} at {}, in block {}.",
+                    format_time(now.0),
+                    block.height.0
+                ));
+            }
+        }
+    }
+
     fn apply_controls_command(
         &mut self,
         block: &Block,
@@ -241,25 +270,9 @@ impl<'a> Review<'a> {
             self.record_change(now, &command.encode());
         }
         let time = || format_time(now.0);
-        let switches = |it: &Controls| {
-            [
-                ("Approval", it.approval().is_some()),
-                ("The audit trail", it.is_audit_enabled()),
-            ]
-        };
-        let switches_before = switches(&self.controls);
-        self.controls.apply(&self.access, now, command);
-        for (_, (name, is_on)) in switches_before
-            .iter()
-            .zip(switches(&self.controls))
-            .filter(|(old, new)| *old != new)
-        {
-            let state = if is_on { "on" } else { "off" };
-            self.findings.notes.push(format!(
-                "{name} was turned {state} at {}, in block {height}.",
-                time()
-            ));
-        }
+        self.change_controls(block, now, |controls, access| {
+            controls.apply(access, now, command);
+        });
         match &command.action {
             Action::Propose(new) if HEXLOWER.encode(&sha256(&[&new.content.encode()])) != new.hash => {
                 return Err("a proposal's hash does not match its content".to_owned());

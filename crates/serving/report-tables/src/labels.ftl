@@ -55,5 +55,5 @@ financial-removed = (removed)
 financial-before = Now
 financial-after = In the file
 financial-currency = Currency
-financial-reversal-mark = Reversal
+financial-refund-mark = Refund
 financial-closing-mark = Closing entry

@@ -284,7 +284,7 @@ impl Layout<'_> {
             }
         };
         let marks = [
-            entry.refund_of.map(|_| "reversal-mark"),
+            entry.refund_of.map(|_| "refund-mark"),
             entry.closing_entry.then_some("closing-mark"),
         ];
         let marks = String::from_iter(

@@ -192,6 +192,30 @@ fn the_auditors_guide_works_word_for_word_without_the_ledger() {
 
 #[test]
 #[ignore = "slow: runs the binary"]
+fn the_verifier_says_when_the_trail_started_whichever_command_started_it() {
+    for start in ["audit enable", "access init --key-file ../data/keys"] {
+        let fixture = Fixture(tempfile::tempdir().unwrap());
+        fs::create_dir(fixture.file("")).unwrap();
+        let node = fixture.serve("data");
+        node.run_ok("ledger describe --ledger 1 --currency EUR --scale 2");
+        let output = fixture.run(Some(&node), start);
+        assert_eq!(output.code, 0, "{output:?}");
+        for (line, file) in [("audit key", "log.key"), ("audit checkpoint", "kept.checkpoint")] {
+            eventually(|| {
+                let output = fixture.run(Some(&node), line);
+                fs::write(fixture.file(file), &output.stdout).unwrap();
+                output.code == 0
+            });
+        }
+        fixture.export(&node, "export");
+        let notes = fixture.verify("export").json()["notes"].to_string();
+        let starts = notes.matches("The audit trail was turned on at").count();
+        assert_eq!(starts, 1, "{start}: {notes}");
+    }
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
 fn each_kind_of_tampering_is_detected_and_named() {
     let (fixture, node) = Fixture::start();
     fixture.keep_checkpoint(&node);

@@ -351,3 +351,19 @@ fn a_closed_period_keeps_its_amounts_and_its_chart() {
         );
     }
 }
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn the_general_ledger_calls_a_refund_a_refund() {
+    let node = Node::temporary();
+    node.run_ok("ledger describe --ledger 978 --currency EUR");
+    let accounts = [1, 2].map(|id| json!({ "id": id, "ledger": 978, "code": 1 }));
+    node.post("/v1/accounts", &json!({ "accounts": accounts }).to_string());
+    let payment = json!({ "id": 1, "debit_account_id": 1, "credit_account_id": 2, "amount": 900, "ledger": 978, "code": 1 });
+    node.post("/v1/transfers", &json!({ "transfers": [payment] }).to_string());
+    let refund = json!({ "id": "2", "amount": "400" });
+    let (status, response) = node.request("", "POST", "/v1/transfers/1/refunds", &refund);
+    assert_eq!(status, 201, "{response}");
+    let report = node.run_ok("report general-ledger --ledger EUR").stdout;
+    assert_eq!(report.matches("[Refund]").count(), 1, "{report}");
+}

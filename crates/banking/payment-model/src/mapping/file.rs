@@ -293,8 +293,8 @@ fn parse_currencies(text: &str, file: &MappingFile) -> Result<BTreeMap<String, C
         else {
             return invalid("scale", format!("{} needs a scale from 0 to 18", rule.code));
         };
-        let name = rule.name.clone().unwrap_or_else(|| rule.code.clone());
-        if name.len() > 128 {
+        let name = rule.name.clone();
+        if name.as_ref().is_some_and(|it| it.len() > 128) {
             return invalid("name", "must have at most 128 bytes".to_owned());
         }
         if !ledgers.insert(ledger) {

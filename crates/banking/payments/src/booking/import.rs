@@ -158,7 +158,7 @@ impl From<ImportFailure> for PaymentsError {
     }
 }
 
-/// Sets a ledger's name, currency and scale before anything is booked on it.
+/// Gives a ledger what the mapping states about it, before anything is booked on it.
 pub(crate) fn describe_ledger(
     mapping: &Mapping,
     port: &mut dyn LedgerPort,
@@ -167,7 +167,8 @@ pub(crate) fn describe_ledger(
     let Some(currency) = mapping.currency_of_ledger(ledger) else {
         return Ok(());
     };
-    match port.describe_ledger(&currency.description())? {
+    let stored = port.ledger_descriptions()?;
+    match port.describe_ledger(&currency.description(&stored))? {
         DescribeLedgerResult::Described | DescribeLedgerResult::Unchanged => Ok(()),
         rejection => Err(PaymentsError::Ledger {
             ledger: ledger.0,

@@ -101,6 +101,40 @@ fn an_account_named_in_another_currency_is_not_used() {
 }
 
 #[test]
+fn an_import_renames_a_ledger_only_if_its_mapping_states_a_name() {
+    let euro = ledger::LedgerId(978);
+    for (stored_name, setting, expected) in [
+        ("Euro", "", "Euro"),
+        ("", "", ""),
+        ("Euro", "name = \"Deposits\"", "Deposits"),
+    ] {
+        let mut ledger = MemoryLedger::default();
+        fund(&mut ledger, &[(&own_iban(1), "EUR", "10")]);
+        let mut description = ledger.state.description(euro).expect("it is described").clone();
+        assert_eq!(description.name, "EUR");
+        description.name = stored_name.to_owned();
+        ledger
+            .apply(ledger::CommandBody::DescribeLedger(description))
+            .expect("the ledger is renamed");
+
+        let text = support::MAPPING.replace("code = \"EUR\"", &format!("code = \"EUR\"\n{setting}"));
+        let mapping = payments::Mapping::parse(&text, "mapping.toml").expect("the mapping is valid");
+        let xml = pain001(
+            "M1",
+            &own_iban(1),
+            &[test_payment("E1", "1", "EUR", &own_iban(2))],
+        );
+        let file = payments::read_pain001(xml.as_bytes(), &mut no_progress()).expect("the file parses");
+        let report = support::import_payments(&mapping, &file, &mut ledger).expect("the import succeeds");
+        assert_eq!(statuses(&report), ["ACSC"]);
+        assert_eq!(
+            ledger.state.description(euro).expect("it is described").name,
+            expected
+        );
+    }
+}
+
+#[test]
 fn ledgers_are_described_and_a_contradiction_stops_before_anything_is_booked() {
     let mut ledger = MemoryLedger::default();
     fund(&mut ledger, &[(&own_iban(1), "KWD", "10")]);

@@ -86,12 +86,19 @@ impl Review<'_> {
                         format_time(sent_at.0)
                     ));
                 }
+                if self.controls.is_audit_enabled() {
+                    self.findings.notes.push(format!(
+                        "The audit trail was turned on before this shard was added at {}.",
+                        format_time(sent_at.0)
+                    ));
+                }
             }
             Replicated::Access(at, command) => {
                 let before = self.access.clone();
                 let result = self.access.apply(at, &command);
-                self.controls
-                    .record_access(&before, &self.access, at, &command, result);
+                self.change_controls(block, at, |controls, access| {
+                    controls.record_access(&before, access, at, &command, result);
+                });
                 self.record_change(at, &command.encode());
             }
             Replicated::Controls(at, command) => {

@@ -2,7 +2,7 @@
 //!
 //! Only a threshold and an entry in `off_ledgers` count. Stored rules may have `enabled = false` merely for lack of a threshold.
 
-use crate::settings::Settings;
+use crate::settings::{DAY_S, SECOND_NS, Settings};
 use crate::{Decimal, Rule, Rules, Threshold};
 
 /// What the structuring rule does in one ledger.
@@ -68,6 +68,30 @@ impl Rules {
         Rule::ALL.into_iter().filter(is_off).collect()
     }
 
+    /// The names of the settings that turn an enabled rule off in effect: a `min_amount` that reaches a ledger's structuring
+    /// range, and each window under a day.
+    #[must_use]
+    pub fn disabling_settings(&self) -> Vec<String> {
+        let settings = Settings::resolve(self).0;
+        let (rule, min_amount) = (&settings.structuring, settings.min_amount);
+        let reaches_range = |threshold: &u128| min_amount >= rule.range(*threshold).start;
+        let hides_payments = rule.enabled && min_amount > 1 && rule.thresholds.values().any(reaches_range);
+        let is_short = |rule: &Rule| {
+            settings
+                .window_ns(*rule)
+                .is_some_and(|it| it < u64::from(DAY_S) * SECOND_NS)
+        };
+        let windows = Rule::ALL
+            .into_iter()
+            .filter(is_short)
+            .map(|it| format!("{it}.window_s"));
+        hides_payments
+            .then(|| "min_amount".to_owned())
+            .into_iter()
+            .chain(windows)
+            .collect()
+    }
+
     /// Adds exempt accounts. Afterwards the rules state the list, even if it is empty.
     pub fn exempt(&mut self, accounts: &[u128]) {
         let exempt = self.exempt_accounts.get_or_insert_default();
@@ -114,6 +138,25 @@ mod tests {
         rules.validate().unwrap();
         assert!(rules.undecided_ledgers(&[1]).is_empty());
         assert_eq!(rules.rules_off(), [Rule::Sum]);
+    }
+
+    #[test]
+    fn a_setting_that_turns_a_rule_off_in_effect_is_named() {
+        for (setting, named) in [
+            (r#""min_amount":"799""#, vec![]),
+            (r#""min_amount":"800""#, vec!["min_amount"]),
+            (r#""min_amount":"99999999999999""#, vec!["min_amount"]),
+            (r#""fan_in":{"window_s":86400}"#, vec![]),
+            (r#""fan_in":{"window_s":1}"#, vec!["fan_in.window_s"]),
+            (r#""cycle":{"window_s":86399}"#, vec!["cycle.window_s"]),
+            (r#""cycle":{"window_s":1,"enabled":false}"#, vec![]),
+        ] {
+            let thresholds = r#"[{"ledger":1,"amount":"1000"},{"ledger":2,"amount":"9000"}]"#;
+            let rules = parse(&format!(
+                r#"{{{setting},"structuring":{{"thresholds":{thresholds}}}}}"#
+            ));
+            assert_eq!(rules.disabling_settings(), named, "{setting}");
+        }
     }
 
     #[test]

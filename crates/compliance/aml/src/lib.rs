@@ -10,7 +10,7 @@
 //!
 //! - The kinds of rule: `alert.rs`. Their parameters: `rules.rs`. Their defaults: `settings.rs`.
 //! - The checks: `monitor.rs`, `monitor/patterns.rs`, `monitor/fan.rs`, `monitor/cycle.rs`, `monitor/pass_through.rs`.
-//! - What is ordinary: `currency.rs`, `monitor/past.rs`.
+//! - What is ordinary: `currency.rs`, `monitor/past.rs`, `monitor/payroll.rs`.
 //! - When a match opens a case: `monitor/cases.rs`. Backtests: `backtest.rs`, `csv_file.rs`.
 //! - The decision about structuring that each ledger needs: `decisions.rs`.
 

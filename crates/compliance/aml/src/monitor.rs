@@ -9,6 +9,7 @@ mod fan;
 mod pass_through;
 mod past;
 mod patterns;
+mod payroll;
 mod rare;
 mod sum;
 mod window;
@@ -19,6 +20,7 @@ pub(crate) use past::PAST_S;
 use crate::settings::{DAY_S, SECOND_NS, Settings};
 use crate::{Alert, Currency, Customers, OutsideParties, Payment, Rule, Rules};
 use cycle::CycleFinder;
+use payroll::Recurrence;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use window::{Direction, Entry, Sequence, Slot, Window, sides};
@@ -65,6 +67,8 @@ pub struct Monitor {
     began_ns: Option<u64>,
     /// Before this time, adaptive rules only learn the accounts' past.
     warm_from_ns: u64,
+    /// Before this time, a replay has not seen the previous month's salaries.
+    payrolls_known_from_ns: u64,
     cycle_finder: CycleFinder,
     counters: Counters,
     cases: Option<Cases>,
@@ -91,6 +95,7 @@ impl Monitor {
             now_ns: 0,
             began_ns: None,
             warm_from_ns: 0,
+            payrolls_known_from_ns: 0,
             cycle_finder: CycleFinder::default(),
             counters: Counters::default(),
             cases: None,
@@ -112,15 +117,19 @@ impl Monitor {
             let history_ns = settings.history_ns(rule)?;
             Some(match rule {
                 _ if !settings.is_adaptive(rule) => history_ns + REPLAY_MARGIN_NS,
-                // No payment of a replay's first month is known to be regular.
+                // Whether the window's oldest payment is regular depends on the quarter before it.
                 Rule::FanIn | Rule::FanOut => {
-                    history_ns.max(settings.window_ns(rule)? + patterns::FIRST_MONTH_NS) + REPORTED_HISTORY_NS
+                    settings.window_ns(rule)? + u64::from(PAST_S) * SECOND_NS + REPORTED_HISTORY_NS
                 }
                 _ => history_ns + REPORTED_HISTORY_NS,
             })
         });
-        let replay_from_ns = newest_ns.saturating_sub(needs_ns.max().unwrap_or(0));
-        (monitor, replay_from_ns)
+        let needs_ns = needs_ns.max().unwrap_or(0);
+        // A short replay must still report all structuring in the rule's window.
+        let structuring_ns = monitor.settings.window_ns(Rule::Structuring).unwrap_or(0) + REPLAY_MARGIN_NS;
+        let known_ns = needs_ns.saturating_sub(payroll::MAX_PAY_INTERVAL_NS);
+        monitor.payrolls_known_from_ns = newest_ns.saturating_sub(known_ns.max(structuring_ns));
+        (monitor, newest_ns.saturating_sub(needs_ns))
     }
 
     /// States the currency of each ledger that has a known one. It decides which totals are small.
@@ -329,8 +338,7 @@ impl Monitor {
     fn nearby_threshold(&self, payment: &Payment) -> Option<u128> {
         let rule = &self.settings.structuring;
         let threshold = *rule.thresholds.get(&payment.ledger)?;
-        let band = percent_of(threshold, 100 - rule.margin_percent)..threshold;
-        (rule.enabled && band.contains(&payment.amount)).then_some(threshold)
+        (rule.enabled && rule.range(threshold).contains(&payment.amount)).then_some(threshold)
     }
 
     fn check_structuring(
@@ -344,11 +352,30 @@ impl Monitor {
             &self.settings.structuring,
             self.starts[Rule::Structuring as usize],
         );
-        let account = self.window.account_mut(slot);
-        if !account.is_customer() {
+        if !self.window.account(slot).is_customer() {
             return None;
         }
-        let latest = account.flow_mut(direction).near_threshold.make_mut();
+        let earlier = match direction {
+            Direction::Incoming => None,
+            Direction::Outgoing => match self.recurrence(sequence, threshold) {
+                Recurrence::Monthly => return None,
+                Recurrence::Soon(earlier) => Some(earlier),
+                Recurrence::Unknown => None,
+            },
+        };
+        let latest = self
+            .window
+            .account_mut(slot)
+            .flow_mut(direction)
+            .near_threshold
+            .make_mut();
+        // The earlier payment may have passed for a salary.
+        if let Some(earlier) = earlier
+            && let Err(index) = latest.binary_search(&earlier)
+        {
+            latest.insert(index, earlier);
+            latest.drain(..latest.len().saturating_sub(rule.min_payments as usize));
+        }
         push_bounded(latest, sequence, rule.min_payments);
         if latest.len() < rule.min_payments as usize || latest[0] < start {
             return None;
@@ -411,7 +438,7 @@ fn verb(direction: Direction) -> &'static str {
 }
 
 /// Rounds up, and cannot overflow for a percentage of at most 100.
-fn percent_of(amount: u128, percent: u32) -> u128 {
+pub(crate) fn percent_of(amount: u128, percent: u32) -> u128 {
     // Division of 128-bit numbers is several times slower, and real amounts rarely need it.
     if let Ok(amount) = u64::try_from(amount)
         && let Some(product) = amount.checked_mul(percent.into())

@@ -123,7 +123,7 @@ pub struct StructuringRule {
     /// How many such payments in one direction raise an alert. The default is 3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_payments: Option<u32>,
-    /// In seconds. The default is 14 days.
+    /// In seconds. The default is 21 days.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub window_s: Option<u32>,
 }
@@ -169,7 +169,7 @@ pub struct PassThroughRule {
     /// just arrived. The default is 90.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub match_percent: Option<u32>,
-    /// This many forwarded incoming payments always raise an alert. If it is omitted, the rule is adaptive: it needs 3,
+    /// This many forwarded incoming payments always raise an alert. If it is omitted, the rule is adaptive: it needs 2,
     /// and weighs their total against the ledger's small total and the account's past.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_payments: Option<u32>,
@@ -192,7 +192,7 @@ pub struct CycleRule {
     /// The fewest accounts in a cycle. The default is 2, which is a payment and its return.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_length: Option<u32>,
-    /// The most accounts in a cycle. The default is 5.
+    /// The most accounts in a cycle. The default is 6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_length: Option<u32>,
     /// Each payment is compared with the one that closes the cycle, and the smaller must be at least this
@@ -222,7 +222,7 @@ impl Rules {
         Settings::resolve(self).0.to_rules()
     }
 
-    /// How long a monitor keeps a payment: the longest window of an enabled rule, and at least 90 days if one is adaptive.
+    /// How long a monitor keeps a payment: the longest window of an enabled rule, and at least 100 days if one is adaptive.
     /// It is 0 if every rule is off.
     #[must_use]
     pub fn longest_window_ns(&self) -> u64 {

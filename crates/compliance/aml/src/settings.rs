@@ -1,11 +1,11 @@
 //! The rules with every default applied. This is the one place that holds the defaults and ranges.
 
-use crate::monitor::PAST_S;
+use crate::monitor::{PAST_S, percent_of};
 use crate::{
     AmlError, CycleRule, Decimal, FanRule, PassThroughRule, Rule, Rules, StructuringRule, SumRule, Threshold,
 };
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 pub(crate) const SECOND_NS: u64 = 1_000_000_000;
 pub(crate) const DAY_S: u32 = 86_400;
@@ -51,6 +51,13 @@ pub(crate) struct Structuring {
     pub margin_percent: u32,
     pub min_payments: u32,
     pub window_s: u32,
+}
+
+impl Structuring {
+    /// The amounts that are just under a threshold.
+    pub fn range(&self, threshold: u128) -> Range<u128> {
+        percent_of(threshold, 100 - self.margin_percent)..threshold
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -302,7 +309,7 @@ impl Resolver {
             thresholds,
             margin_percent: self.number("margin_percent", rule.margin_percent, 20, 1..=99),
             min_payments: self.number("min_payments", rule.min_payments, 3, COUNT_RANGE),
-            window_s: self.number("window_s", rule.window_s, 14 * DAY_S, WINDOW_RANGE_S),
+            window_s: self.number("window_s", rule.window_s, 21 * DAY_S, WINDOW_RANGE_S),
         }
     }
 
@@ -336,7 +343,7 @@ impl Resolver {
             enabled: rule.enabled.unwrap_or(true),
             min_amount: rule.min_amount,
             min_length,
-            max_length: self.number("max_length", rule.max_length, 5, min_length..=MAX_CYCLE_LENGTH),
+            max_length: self.number("max_length", rule.max_length, 6, min_length..=MAX_CYCLE_LENGTH),
             match_percent: self.number("match_percent", rule.match_percent, 80, 0..=100),
             max_search_steps: self.number("max_search_steps", rule.max_search_steps, 500, 10..=100_000),
             window_s: self.number("window_s", rule.window_s, 90 * DAY_S, WINDOW_RANGE_S),

@@ -14,6 +14,8 @@ const CLEARING: u128 = 9;
 /// Parties from this number on are at other banks.
 const OUTSIDE: u128 = 10_000;
 const DEFAULTS: &str = r#"{"exempt_accounts":["9"]}"#;
+const WITH_THRESHOLD: &str =
+    r#"{"exempt_accounts":["9"],"structuring":{"thresholds":[{"ledger":1,"amount":"1000000"}]}}"#;
 
 /// Returns the day and the rule of each alert. The ledger has two decimal places.
 fn feed(mut monitor: Monitor, currency: &str, rows: &[Row]) -> Vec<(u64, Rule)> {
@@ -100,6 +102,15 @@ fn large_patterns_raise_an_alert_even_without_a_history() {
             Rule::PassThrough,
             [(0, CLEARING, 1, 900), (0, 1, CLEARING, 900)].repeat(6),
         ),
+        (Rule::FanIn, fan_in(0, 100..105, 1, 50_000)),
+        (
+            Rule::PassThrough,
+            [(0, 2, 1, 200_000), (0, 1, 3, 199_000)].repeat(2),
+        ),
+        (
+            Rule::Cycle,
+            (0..6).map(|it| (0, 1 + it, 1 + (it + 1) % 6, 50_000)).collect(),
+        ),
         (Rule::Cycle, vec![(0, 1, 2, 5_000), (0, 2, 1, 5_000)]),
         (
             Rule::Cycle,
@@ -138,6 +149,69 @@ fn a_payroll_is_reported_only_while_it_is_new() {
     assert_eq!(alerts(&payroll), [(0, Rule::FanOut)]);
     let diverted = [payroll, fan_out(200, 1, 200..212, 9_000)].concat();
     assert_eq!(alerts(&diverted), [(0, Rule::FanOut), (200, Rule::FanOut)]);
+}
+
+#[test]
+fn a_crowd_of_small_payments_to_a_quiet_account_is_a_fan() {
+    let wedding = [
+        fan_in(50, 100..180, 1, 60),
+        vec![(50, 2, 1, 20_000), (51, 4, 1, 60)],
+    ]
+    .concat();
+    let shop = monthly(4, |day| {
+        fan_in(day, 100 + u128::from(day) * 10..300 + u128::from(day) * 10, 1, 90)
+    });
+    for (rows, expected) in [
+        (fan_in(50, 100..250, 1, 150), vec![(50, Rule::FanIn)]),
+        (fan_in(50, 100..300, 1, 90), vec![(50, Rule::FanIn)]),
+        (fan_in(50, 100..125, 1, 150), vec![]),
+        (fan_in(50, 100..110, 1, 90).repeat(20), vec![]),
+        (wedding, vec![]),
+        (shop, vec![]),
+    ] {
+        assert_eq!(alerts(&[vec![(0, 2, 3, 10)], rows].concat()), expected);
+    }
+}
+
+#[test]
+fn quarterly_fees_are_reported_only_while_they_are_new() {
+    for (days, payers, units) in [(90, 100..130, 1_200), (92, 100..130, 1_200), (92, 100..300, 90)] {
+        let fees = (0..4).flat_map(|quarter| fan_in(50 + quarter * days, payers.clone(), 1, units));
+        let mut rows = Vec::from_iter(fees.chain([(0, 2, 3, 10), (360, 99, 1, units)]));
+        assert_eq!(alerts(&rows), [(50, Rule::FanIn)]);
+        let (monitor, from_ns) = Monitor::resume(&rules(DEFAULTS), 360 * DAY_NS);
+        rows.retain(|row| row.0 * DAY_NS >= from_ns);
+        assert_eq!(feed(monitor, "EUR", &rows), []);
+    }
+}
+
+#[test]
+fn monthly_salaries_near_the_threshold_are_not_structuring() {
+    let days = |rows: &[Row]| {
+        let found = feed(Monitor::new(&rules(WITH_THRESHOLD)), "EUR", rows);
+        Vec::from_iter(found.iter().filter(|it| it.1 == Rule::Structuring).map(|it| it.0))
+    };
+    let mut payroll = monthly(12, |day| fan_out(day, 1, 100..103, 8_500));
+    assert_eq!(days(&payroll), [0]);
+    for payee in [CLEARING, OUTSIDE] {
+        assert_eq!(
+            days(&monthly(3, |day| vec![(day, 1, payee, 8_500); 3])),
+            [0, 30, 60]
+        );
+    }
+    assert_eq!(
+        days(&[vec![(0, 1, OUTSIDE, 8_500)], vec![(30, 1, OUTSIDE, 8_500); 3]].concat()),
+        [30]
+    );
+    assert_eq!(
+        days(&monthly(3, |day| fan_in(day, 100..103, 1, 8_500))),
+        [0, 30, 60]
+    );
+    assert_eq!(days(&[0, 8, 16].map(|day| (day, 1, CLEARING, 9_900))), [16]);
+
+    let (monitor, from_ns) = Monitor::resume(&rules(WITH_THRESHOLD), 330 * DAY_NS);
+    payroll.retain(|row| row.0 * DAY_NS >= from_ns);
+    assert_eq!(feed(monitor, "EUR", &payroll), []);
 }
 
 #[test]

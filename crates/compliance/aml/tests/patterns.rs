@@ -175,7 +175,7 @@ fn the_caps_drop_payments_and_count_them() {
 
 #[test]
 fn payments_and_accounts_are_forgotten_after_the_longest_window() {
-    let (_, monitor) = run("{}", &[fan_in(100), vec![(7, 8, 1, 91 * DAY)]].concat());
+    let (_, monitor) = run("{}", &[fan_in(100), vec![(7, 8, 1, 101 * DAY)]].concat());
     assert_eq!((monitor.retained_payments(), monitor.retained_accounts()), (1, 2));
     assert_eq!(monitor.counters().dropped_payments, 0);
 }

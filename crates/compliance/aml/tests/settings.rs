@@ -79,7 +79,7 @@ fn validation_names_the_invalid_field() {
 #[test]
 fn the_longest_window_covers_only_enabled_rules() {
     let days = |json| rules(json).longest_window_ns() / SECOND_NS / 86_400;
-    assert_eq!(days("{}"), 90);
+    assert_eq!(days("{}"), 100);
     let fixed = r#"{"cycle":{"enabled":false},"structuring":{"window_s":9000000},"pass_through":{"min_payments":3},
         "fan_in":{"min_counterparties":10},"fan_out":{"min_counterparties":10}}"#;
     assert_eq!(days(fixed), 60);

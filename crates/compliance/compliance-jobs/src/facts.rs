@@ -38,6 +38,7 @@ impl Service {
                 forgotten_payments: metrics.forgotten_by_live_monitor.load(Relaxed),
                 undecided_ledgers: self.undecided_ledgers(&rules).len(),
                 rules_off: rules_off.map(Rule::name).collect(),
+                disabling_settings: rules.disabling_settings(),
                 lacks_sum_rule: rules.sum.is_none(),
             }
         });

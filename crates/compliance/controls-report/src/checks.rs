@@ -467,11 +467,18 @@ pub(crate) fn transaction_monitoring(facts: &Facts) -> Verdict {
             monitoring.rules_off.join(", ")
         );
     }
+    if !monitoring.disabling_settings.is_empty() {
+        evidence += &format!(
+            " Settings that turn a rule off in effect: {}.",
+            monitoring.disabling_settings.join(", ")
+        );
+    }
     if monitoring.lacks_sum_rule {
         evidence += " The optional rule sum is not configured, and this status does not cover it.";
     }
+    let is_partly_off = !monitoring.rules_off.is_empty() || !monitoring.disabling_settings.is_empty();
     match facts.age_s(until) > MONITORING_LAG_MAX_S {
-        false if !monitoring.rules_off.is_empty() => (Off, evidence),
+        false if is_partly_off => (Off, evidence),
         is_behind => fail_if(is_behind, evidence),
     }
 }

@@ -294,6 +294,8 @@ pub struct Monitoring {
     pub undecided_ledgers: usize,
     /// The names of the rules that are off, in all ledgers or in some.
     pub rules_off: Vec<&'static str>,
+    /// The names of the settings that turn an enabled rule off in effect.
+    pub disabling_settings: Vec<String>,
     /// Whether the bank has not added the optional rule on sums.
     pub lacks_sum_rule: bool,
     /// The payments that the current rules forgot before their window ended.

@@ -235,3 +235,17 @@ fn monitoring_does_not_pass_while_one_of_its_rules_is_off() {
     let change: Change = |it| on(&mut it.monitoring).rules_off = vec!["structuring"];
     assert_eq!(ids_after(change, Status::Off), ["transaction_monitoring"]);
 }
+
+#[test]
+fn monitoring_does_not_pass_while_a_setting_turns_a_rule_off_in_effect() {
+    let mut facts = healthy();
+    on(&mut facts.monitoring).disabling_settings = vec!["fan_in.window_s".to_owned()];
+    let mut controls = evaluate(&facts).controls.into_iter();
+    let control = controls.find(|it| it.id == "transaction_monitoring").unwrap();
+    assert_eq!(control.status, Off);
+    assert!(
+        control.evidence.contains("fan_in.window_s"),
+        "{}",
+        control.evidence
+    );
+}

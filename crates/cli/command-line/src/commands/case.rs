@@ -7,8 +7,8 @@ use anyhow::Result;
 use api_types::accounts::AccountPage;
 use api_types::cases::{CaseList, CloseCase, StoredCase};
 use api_types::compliance::cases::{
-    CaseDetails, CasePayment, CaseSummary, Clearance, ClearanceList, ComplianceCaseList, RevokeClearance,
-    TakeCaseStep,
+    CaseDetails, CaseObservation, CasePayment, CaseSummary, Clearance, ClearanceList, ComplianceCaseList,
+    RevokeClearance, TakeCaseStep,
 };
 use api_types::payments::Party;
 use api_types::queries::Lookup;
@@ -239,32 +239,61 @@ fn headline(case: &CaseSummary) -> String {
 }
 
 /// Prints the payments of a case with the currencies and account names that the caller may read.
-#[derive(Default)]
 struct PaymentPrinter {
     currencies: Currencies,
     account_names: BTreeMap<Decimal, String>,
+    account_ledgers: BTreeMap<Decimal, u32>,
 }
 
 impl PaymentPrinter {
     fn load(remote: &RemoteArgs, client: &AdminClient, case: &CaseDetails) -> Result<Self> {
         let payments = case.observations.iter().flat_map(|it| &it.payments);
+        let subjects = case
+            .observations
+            .iter()
+            .filter_map(|it| it.account_ids.first().copied());
         let ids: BTreeSet<Decimal> = payments
             .flat_map(|it| [it.debit_account_id, it.credit_account_id])
+            .chain(subjects)
             .collect();
-        if ids.is_empty() {
-            return Ok(Self::default());
-        }
         let lookup = Lookup {
             ids: ids.into_iter().map(|id| Id(id.0)).collect(),
         };
-        let found = client.query_as::<AccountPage>("/v1/accounts/lookup", &lookup);
-        let accounts = found.map(|it| it.body.accounts).unwrap_or_default();
+        let accounts = match lookup.ids.is_empty() {
+            true => Vec::new(),
+            false => {
+                let found = client.query_as::<AccountPage>("/v1/accounts/lookup", &lookup);
+                found.map(|it| it.body.accounts).unwrap_or_default()
+            }
+        };
         Ok(Self {
             currencies: BooksClient::new(remote)?.currencies()?,
+            account_ledgers: accounts.iter().map(|it| (it.id, it.ledger)).collect(),
             account_names: accounts
                 .into_iter()
                 .filter_map(|it| Some((it.id, it.name?)))
                 .collect(),
+        })
+    }
+
+    fn amount(&self, minor: u128, ledger: u32) -> Option<String> {
+        let ledger = self.currencies.get(ledger)?;
+        Some(output::format_amount(minor, ledger.scale, &ledger.currency))
+    }
+
+    fn detail(&self, observation: &CaseObservation) -> String {
+        let subject_ledger = || {
+            self.account_ledgers
+                .get(observation.account_ids.first()?)
+                .copied()
+        };
+        let ledger = observation
+            .payments
+            .first()
+            .map(|it| it.ledger)
+            .or_else(subject_ledger);
+        with_currencies(&observation.detail, ledger, |minor, ledger| {
+            self.amount(minor, ledger)
         })
     }
 
@@ -281,10 +310,9 @@ impl PaymentPrinter {
     }
 
     fn print(&self, payment: &CasePayment) {
-        let amount = match self.currencies.get(payment.ledger) {
-            Some(it) => output::format_amount(payment.amount.0, it.scale, &it.currency),
-            None => format!("{} minor units", payment.amount),
-        };
+        let amount = self
+            .amount(payment.amount.0, payment.ledger)
+            .unwrap_or_else(|| format!("{} minor units", payment.amount));
         print_line(&format!(
             "  {}  {amount} from {} to {}, transfer {}",
             format_time(payment.timestamp),
@@ -293,6 +321,29 @@ impl PaymentPrinter {
             payment.id
         ));
     }
+}
+
+/// Rewrites the amounts that a stored sentence gives in minor units. `ledger` applies to an amount that names none.
+fn with_currencies(text: &str, ledger: Option<u32>, format: impl Fn(u128, u32) -> Option<String>) -> String {
+    const UNIT: &str = " minor units";
+    let is_digit = |it: char| it.is_ascii_digit();
+    let (mut shown, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once(UNIT) {
+        let (words, digits) = before.split_at(before.trim_end_matches(is_digit).len());
+        let named: Option<u32> = after
+            .strip_prefix(" in ledger ")
+            .and_then(|it| it.split(|it| !is_digit(it)).next()?.parse().ok());
+        let minor: Option<u128> = digits.parse().ok();
+        match minor
+            .zip(named.or(ledger))
+            .and_then(|(minor, ledger)| format(minor, ledger))
+        {
+            Some(amount) => shown.extend([words, amount.as_str()]),
+            None => shown.extend([before, UNIT]),
+        }
+        rest = after;
+    }
+    shown + rest
 }
 
 fn print_case(case: &CaseDetails, payments: &PaymentPrinter) {
@@ -334,7 +385,7 @@ fn print_case(case: &CaseDetails, payments: &PaymentPrinter) {
         print_line(&format!(
             "{}  {rule}: {}",
             format_time(observation.timestamp),
-            observation.detail
+            payments.detail(observation)
         ));
         for payment in &observation.payments {
             payments.print(payment);
@@ -355,5 +406,32 @@ fn print_case(case: &CaseDetails, payments: &PaymentPrinter) {
             )
             .trim_end(),
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_in_a_sentence_are_shown_in_their_currency() {
+        let euros =
+            |minor: u128, ledger: u32| (ledger == 978).then(|| output::format_amount(minor, 2, "EUR"));
+        for (text, ledger, expected) in [
+            ("under 90000 minor units.", Some(978), "under 900.00 EUR."),
+            (
+                "of 100 minor units in ledger 978,",
+                None,
+                "of 1.00 EUR in ledger 978,",
+            ),
+            (
+                "of 100 minor units in ledger 1,",
+                Some(978),
+                "of 100 minor units in ledger 1,",
+            ),
+            ("under 100 minor units.", None, "under 100 minor units."),
+        ] {
+            assert_eq!(with_currencies(text, ledger, euros), expected);
+        }
     }
 }

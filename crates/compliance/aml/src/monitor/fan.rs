@@ -1,18 +1,25 @@
 //! The counterparties of an account in one direction, and whether they form a fan.
 
-use super::past::Size;
-use super::window::{Direction, Renumbering, Sequence, Slot};
+use super::past::{MAX_EXAMINED_PAYMENTS, Size, size_of};
+use super::window::{Direction, Renumbering, Sequence, Slot, Window, position};
+use std::cmp::Reverse;
 
 /// An adaptive rule remembers this many counterparties, those with the largest totals.
 pub(super) const MAX_SPOKES: u32 = 16;
 /// From this many counterparties on, a fan is wide. Only this many count toward the small total, so that a crowd of bills
 /// does not reach it.
 const WIDE: usize = 10;
-/// The fewest counterparties of a fan.
 const NARROW: usize = 6;
-/// The multiples of the small total that the even totals of a wide and of a narrow fan must reach.
+/// The fewest counterparties of a fan.
+const FEW: usize = 3;
+/// The multiples of the small total that the even total of a fan of each width must reach.
 const WIDE_TIMES_SMALL: Size = 0.5;
 const NARROW_TIMES_SMALL: Size = 4.0;
+const FEW_TIMES_SMALL: Size = 40.0;
+/// From this many payers on, a fan-in is a crowd, in which payments of any size count.
+const CROWD: usize = 50;
+const CROWD_TIMES_SMALL: Size = 5.0;
+const MAX_CITED_PAYERS: usize = 200;
 
 /// What a fan must exceed, in minor units.
 pub(super) struct Limits {
@@ -34,6 +41,41 @@ impl Limits {
             usual: times_usual * usual_month,
         }
     }
+}
+
+/// Returns the latest payment of each payer, oldest first, if a crowd has paid the account more than the limits since `start`.
+pub(super) fn crowd(window: &Window, payee: Slot, start: Sequence, limits: &Limits) -> Option<Vec<Sequence>> {
+    let account = window.account(payee);
+    let required = limits.usual.max(CROWD_TIMES_SMALL * limits.small);
+    // This spares an account with a steady turnover the scan.
+    if account.turnover.recent(Direction::Incoming) < required {
+        return None;
+    }
+    let links = &account.incoming.links;
+    let recent = links.range(position(links, start)..).rev();
+    if recent.len() < CROWD {
+        return None;
+    }
+    let mut payments: Vec<_> = recent
+        .take(MAX_EXAMINED_PAYMENTS)
+        .filter(|it| it.is_in_crowd)
+        .collect();
+    let mut sizes: Vec<Size> = payments
+        .iter()
+        .map(|it| size_of(window.entry(it.sequence).amount))
+        .collect();
+    // Valuing each at the median keeps one large payment among many gifts from making a crowd.
+    let count = sizes.len();
+    if count < CROWD
+        || *sizes.select_nth_unstable_by(count / 2, Size::total_cmp).1 * (count as Size) < required
+    {
+        return None;
+    }
+    payments.sort_unstable_by_key(|it| (it.counterparty, Reverse(it.sequence)));
+    payments.dedup_by_key(|it| it.counterparty);
+    let mut latest: Vec<Sequence> = payments.iter().map(|it| it.sequence).collect();
+    latest.sort_unstable();
+    (latest.len() >= CROWD).then(|| latest.split_off(latest.len().saturating_sub(MAX_CITED_PAYERS)))
 }
 
 /// The payments between a fan's subject and one counterparty.
@@ -87,16 +129,16 @@ impl Spokes {
     /// car or one salary among lesser payments makes no fan.
     pub fn exceed(&self, limits: &Limits) -> bool {
         let is_fan = |(count, smallest): (usize, &Spoke)| {
-            let times_small = if count < WIDE {
-                NARROW_TIMES_SMALL
-            } else {
-                WIDE_TIMES_SMALL
+            let times_small = match count {
+                ..NARROW => FEW_TIMES_SMALL,
+                NARROW..WIDE => NARROW_TIMES_SMALL,
+                _ => WIDE_TIMES_SMALL,
             };
             count.min(WIDE) as Size * smallest.total >= times_small * limits.small
                 && count as Size * smallest.total >= limits.usual
         };
         // Only its amounts distinguish a narrow fan, so it needs a ledger in which they can be judged.
-        let fewest = if limits.small > 0.0 { NARROW } else { WIDE };
+        let fewest = if limits.small > 0.0 { FEW } else { WIDE };
         (1..).zip(&self.0).skip(fewest - 1).any(is_fan)
             && self.0.iter().take(WIDE).map(|it| it.total).sum::<Size>() >= limits.small
     }

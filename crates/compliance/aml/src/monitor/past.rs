@@ -5,14 +5,17 @@
 use super::window::{Direction, Sequence, Window};
 use crate::settings::{DAY_S, SECOND_NS};
 
-pub(crate) const PAST_S: u32 = 3 * MONTH_S;
+/// A quarter, with room for a late payment.
+pub(crate) const PAST_S: u32 = 100 * DAY_S;
 const MONTH_S: u32 = 30 * DAY_S;
+/// A monitor of this age has seen two complete months.
+pub(super) const TWO_MONTHS_KNOWN_NS: u64 = 3 * MONTH_S as u64 * SECOND_NS;
 /// Monthly payments are always further apart than this, so a period of this length holds one of them.
 pub(super) const PERIOD_NS: u64 = 20 * DAY_S as u64 * SECOND_NS;
 /// Payments between two accounts may grow by this factor and remain regular.
 const REGULAR_GROWTH: Size = 2.0;
 /// Two accounts that both have more payments are judged by their turnover alone.
-const MAX_EXAMINED_PAYMENTS: usize = 500;
+pub(super) const MAX_EXAMINED_PAYMENTS: usize = 500;
 
 /// An approximate amount in minor units. It is only compared with limits, and is never reported.
 pub(super) type Size = f32;
@@ -40,6 +43,11 @@ impl Turnover {
         }
         self.month = month;
         self.totals[0][direction as usize] += size;
+    }
+
+    /// The current month and the one before it.
+    pub fn recent(&self, direction: Direction) -> Size {
+        self.totals[0][direction as usize] + self.totals[1][direction as usize]
     }
 
     /// The two complete months, the later one first.

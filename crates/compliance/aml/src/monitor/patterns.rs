@@ -4,8 +4,8 @@
 //! adaptive rule fires if the pattern's total is large for the ledger's currency and for the account's past.
 
 use super::cycle::{self, Truncated};
-use super::fan::{Limits, MAX_SPOKES};
-use super::past::{self, PAST_S, Size, size_of};
+use super::fan::{self, Limits, MAX_SPOKES};
+use super::past::{self, Size, size_of};
 use super::window::{Direction, Sequence, Slot, sides};
 use super::{Monitor, counted, duration_text, pass_through};
 use crate::settings::{DAY_S, SECOND_NS};
@@ -20,9 +20,12 @@ const TIMES_SMALL: Size = 2.0;
 /// It must also move this share of the account's usual month. The share is below 1, so that repeating the pattern does not
 /// make it usual.
 const SHARE_OF_USUAL: Size = 0.5;
-const MIN_FORWARDED: usize = 3;
+const MIN_FORWARDED: usize = 2;
+/// With no more than that, the smaller payment must reach these multiples of the small total and of the usual month.
+const PAIR_TIMES_SMALL: Size = 10.0;
+const PAIR_TIMES_USUAL: Size = 2.0;
 /// Until a monitor has seen this much, it cannot tell a new outside party from an employer or a landlord.
-pub(super) const FIRST_MONTH_NS: u64 = 35 * DAY_S as u64 * SECOND_NS;
+const FIRST_MONTH_NS: u64 = 35 * DAY_S as u64 * SECOND_NS;
 /// Meanwhile, such a party's fan counts only payments of this multiple of the small total.
 const FIRST_MONTH_TIMES_SMALL: Size = 2.5;
 
@@ -59,8 +62,13 @@ impl Monitor {
         };
         let are_monitored = !self.window.account(payer).is_exempt && !self.window.account(payee).is_exempt;
         if are_monitored {
-            let is_ordinary =
-                payment.is_minor() || past::is_regular(&self.window, sequence, self.period_start);
+            let may_have_crowd = self.may_have_crowd(payee, payment);
+            let is_irregular = (may_have_crowd || !payment.is_minor())
+                && !past::is_regular(&self.window, sequence, self.period_start);
+            if may_have_crowd && is_irregular {
+                alerts.extend(self.check_crowd(payee, payment));
+            }
+            let is_ordinary = payment.is_minor() || !is_irregular;
             for (slot, direction, counterparty) in sides(payer, payee).into_iter().rev() {
                 alerts.extend(self.check_fan(slot, direction, counterparty, payment, is_ordinary));
             }
@@ -139,6 +147,46 @@ impl Monitor {
         Some(self.raise(name, slot, summary))
     }
 
+    /// A crowd looks like the customers of a business. Only the payee's past tells them apart, so the monitor must know it.
+    fn may_have_crowd(&self, payee: Slot, payment: Candidate) -> bool {
+        self.settings.fan_in.enabled
+            && self.settings.is_adaptive(Rule::FanIn)
+            && self.age_ns() >= FIRST_MONTH_NS
+            && payment.small_total > 0.0
+            && self.window.account(payee).is_customer()
+    }
+
+    fn check_crowd(&mut self, payee: Slot, payment: Candidate) -> Option<Alert> {
+        let (rule, direction) = (Rule::FanIn, Direction::Incoming);
+        self.window
+            .account_mut(payee)
+            .incoming
+            .links
+            .back_mut()?
+            .is_in_crowd = true;
+        let limits = Limits::new(
+            direction,
+            false,
+            payment.small_total,
+            self.usual_month(payee, direction),
+        );
+        let start = self.period_start.max(self.starts[rule as usize]);
+        self.evidence = fan::crowd(&self.window, payee, start, &limits)?;
+        self.admit(rule, payee, self.evidence[0])?;
+        let summary = format!(
+            "The account was paid by {} different accounts within {}.{}",
+            self.evidence.len(),
+            duration_text(
+                self.settings
+                    .fan_in
+                    .window_s
+                    .min((past::PERIOD_NS / SECOND_NS) as u32)
+            ),
+            self.comparison(rule, payee, direction),
+        );
+        Some(self.raise(rule, payee, summary))
+    }
+
     fn age_ns(&self) -> u64 {
         self.began_ns.map_or(0, |began_ns| self.now_ns - began_ns)
     }
@@ -147,7 +195,7 @@ impl Monitor {
     /// one month takes that.
     fn usual_month(&self, account: Slot, direction: Direction) -> Size {
         let [last, earlier] = self.window.account(account).turnover.previous_months(direction);
-        match (FIRST_MONTH_NS..u64::from(PAST_S) * SECOND_NS).contains(&self.age_ns()) {
+        match (FIRST_MONTH_NS..past::TWO_MONTHS_KNOWN_NS).contains(&self.age_ns()) {
             true => last,
             false => last.min(earlier),
         }
@@ -190,7 +238,14 @@ impl Monitor {
                 .iter()
                 .map(|[receipt, _]| size_of(self.window.entry(*receipt).amount));
             let total = sizes.clone().sum::<Size>() - sizes.fold(0.0, Size::max);
-            if total < payment.required_total(self.usual_month(payer, Direction::Incoming)) {
+            let usual_month = self.usual_month(payer, Direction::Incoming);
+            let required = match count {
+                // Only its amounts distinguish a pair, so it needs a ledger in which they can be judged.
+                MIN_FORWARDED if payment.small_total <= 0.0 => return None,
+                MIN_FORWARDED => (PAIR_TIMES_SMALL * payment.small_total).max(PAIR_TIMES_USUAL * usual_month),
+                _ => payment.required_total(usual_month),
+            };
+            if total < required {
                 return None;
             }
         }

@@ -46,6 +46,8 @@ pub(super) struct Link {
     pub sequence: Sequence,
     pub counterparty: Slot,
     pub is_counterparty_exempt: bool,
+    /// Whether this incoming payment counts toward a crowd.
+    pub is_in_crowd: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -228,6 +230,7 @@ impl Window {
                 sequence,
                 counterparty,
                 is_counterparty_exempt: self.account(counterparty).is_exempt,
+                is_in_crowd: false,
             };
             let account = self.account_mut(slot);
             account.latest = sequence;

@@ -87,25 +87,33 @@ fn default_rules() -> Rules {
     rules.sized_for(NODE_MEMORY_BYTES).with_defaults()
 }
 
+/// For each rule and subject, the time of the last payment that joined a case.
+type Additions = BTreeMap<(Rule, u128), u64>;
+
+fn case_key(alert: &Alert) -> (Rule, u128) {
+    (alert.rule, alert.customer.unwrap_or(alert.account))
+}
+
 /// Tells the monitor about a stored case, as it stands at `now_ns`.
-fn learn_case(monitor: &mut Monitor, case: &Alert, now_ns: u64) {
+fn learn_case(monitor: &mut Monitor, case: &Alert, additions: &Additions, now_ns: u64) {
+    let (rule, subject) = case_key(case);
+    let added_ns = additions.get(&(rule, subject)).copied().unwrap_or(0);
     let state = CaseState {
-        cited_until_ns: case.timestamp_ns,
+        cited_until_ns: case.timestamp_ns.max(added_ns),
         closed_at_ns: Some(case.timestamp_ns + REVIEW_NS).filter(|&at_ns| at_ns <= now_ns),
         ..CaseState::default()
     };
-    let subject = case.customer.unwrap_or(case.account);
-    monitor.cases().set(case.rule, subject, state);
+    monitor.cases().set(rule, subject, state);
 }
 
 impl Bank {
     /// Returns the alerts that opened a case. The node may restart at the start of a day.
     pub fn monitor(&self, restart_day: Option<u64>) -> Vec<Alert> {
-        let mut cases = Vec::new();
+        let (mut cases, mut additions) = (Vec::new(), Additions::new());
         let restart = restart_day.map(|day| self.first_since(day * DAY_NS));
         let mut stored = 0;
         for end in restart.into_iter().chain([self.transfers.len()]) {
-            self.run_node(stored, end, &mut cases);
+            self.run_node(stored, end, &mut cases, &mut additions);
             stored = end;
         }
         cases
@@ -117,7 +125,7 @@ impl Bank {
     }
 
     /// Starts a node whose history has `stored` transfers, and runs it until there are `end`.
-    fn run_node(&self, stored: usize, end: usize, cases: &mut Vec<Alert>) {
+    fn run_node(&self, stored: usize, end: usize, cases: &mut Vec<Alert>, additions: &mut Additions) {
         let euro = Currency::new("EUR", 2).expect("the euro is known");
         let newest_ns = self.transfers[..stored]
             .last()
@@ -126,7 +134,7 @@ impl Bank {
         monitor.set_currencies(&BTreeMap::from([(LEDGER, euro)]));
         monitor.cases();
         for case in cases.iter() {
-            learn_case(&mut monitor, case, newest_ns);
+            learn_case(&mut monitor, case, additions, newest_ns);
         }
         let is_open = |case: &&Alert| case.timestamp_ns + REVIEW_NS > newest_ns;
         let mut open: VecDeque<Alert> = cases.iter().filter(is_open).cloned().collect();
@@ -134,11 +142,14 @@ impl Bank {
         for (id, transfer) in (first..).zip(&self.transfers[first..end]) {
             let now_ns = transfer.time_s * SECOND_NS;
             while let Some(case) = open.pop_front_if(|it| it.timestamp_ns + REVIEW_NS <= now_ns) {
-                learn_case(&mut monitor, &case, now_ns);
+                learn_case(&mut monitor, &case, additions, now_ns);
             }
             for case in transfer.observe(id, euro, &mut monitor) {
                 open.push_back(case.clone());
                 cases.push(case);
+            }
+            for addition in monitor.cases().take_additions(usize::MAX) {
+                additions.insert(case_key(&addition), addition.timestamp_ns);
             }
         }
     }

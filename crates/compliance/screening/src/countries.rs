@@ -145,7 +145,7 @@ fn countries_of_address(kind: TextKind, text: &str) -> Vec<&'static str> {
 }
 
 /// The country of the town with which a text ends, apart from a postcode or the word "branch".
-fn country_of_final_town(text: &str) -> Option<&'static str> {
+pub fn country_of_final_town(text: &str) -> Option<&'static str> {
     let last_part = text
         .rsplit(PART_SEPARATORS)
         .find(|it| it.contains(char::is_alphabetic))?;

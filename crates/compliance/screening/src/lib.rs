@@ -44,7 +44,7 @@ mod source;
 
 pub use birth::BirthDate;
 pub use canonical::normalize;
-pub use countries::{Places, canonical_place};
+pub use countries::{Places, canonical_place, country_of_final_town};
 pub use error::{ListError, OfflineError};
 pub use input::read_text;
 pub use list::{Details, Entry, EntryKind, List, ListedName};

@@ -190,8 +190,9 @@ fn the_us_list_may_break_a_name_across_lines_and_has_unmarked_nicknames() {
 }
 
 #[test]
-fn a_bank_is_a_hit_unless_its_distinctive_word_is_spelled_differently() {
-    let file = "name,kind\nSBERBANK CAPITAL LLC,entity\nBANK SEPAH,entity\nARIAN BANK,entity\nINDUSTRIAL BANK,entity\n";
+fn a_bank_is_a_hit_unless_it_only_looks_like_a_listed_party() {
+    let file = "name,kind\nSBERBANK CAPITAL LLC,entity\nBANK SEPAH,entity\nARIAN BANK,entity\nINDUSTRIAL BANK,entity\n\
+        OPTIMA OOO,entity\n";
     let index = Index::new([Arc::new(read_list(&[file.as_bytes()]).unwrap())]);
     let lookup = Lookup::new(&index);
     for (text, is_hit) in [
@@ -203,6 +204,7 @@ fn a_bank_is_a_hit_unless_its_distinctive_word_is_spelled_differently() {
         ("Bank Sepa", true),
         ("Arion Bank", false),
         ("IndusInd Bank", false),
+        ("Optima Bank", false),
     ] {
         // The lower threshold makes each of them a hit as a party's name.
         assert!(!lookup.search(&index, Name, text, 0.7).is_empty(), "{text}");

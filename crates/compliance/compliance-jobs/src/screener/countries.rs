@@ -4,7 +4,7 @@ use super::Screener;
 use super::search::Suspect;
 use crate::names::{Name, fold};
 use controls_state::compliance::CountryAction;
-use screening::{Places, TextKind};
+use screening::{Places, TextKind, country_of_final_town};
 use std::collections::{BTreeMap, BTreeSet};
 
 const PARTIES: [&str; 2] = ["creditor", "debtor"];
@@ -29,6 +29,17 @@ impl CountryRules {
     }
 }
 
+/// Whether the folded key is that of a town whose country has a field of its own, which tells Moscow in Idaho from the one in Russia.
+fn has_stated_country(key: &str, found: &[Name]) -> bool {
+    fn address_of<'a>(key: &'a str, endings: &[&str]) -> Option<&'a str> {
+        endings.iter().find_map(|ending| key.strip_suffix(ending))
+    }
+    address_of(key, &["city", "cityname", "town", "townname", "twnnm"]).is_some_and(|address| {
+        let mut keys = found.iter().map(|it| fold(&it.field));
+        keys.any(|it| address_of(&it, &["country", "countrycode", "countryname", "ctry"]) == Some(address))
+    })
+}
+
 impl Screener {
     /// One suspect for each party and place with a rule. A clearance covers that party's account number.
     ///
@@ -50,6 +61,9 @@ impl Screener {
             let mut places = rules.places.find(kind, &text.text);
             if kind == TextKind::Identifier && text.describes_bank() {
                 places.extend(rules.places.find(TextKind::Bank, &text.text));
+            }
+            if has_stated_country(&field, found) {
+                places.retain(|place| country_of_final_town(&text.text) != Some(*place));
             }
             for place in places.into_iter().filter(|place| seen.insert((party, *place))) {
                 let is_review = rules.actions[place] == CountryAction::Review;

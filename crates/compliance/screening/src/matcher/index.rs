@@ -128,6 +128,16 @@ impl Index {
         }
     }
 
+    /// Whether any name of the entry calls it a bank.
+    pub(super) fn lists_bank(&self, (list, entry): EntryId) -> bool {
+        self.lists[list].entries[entry].names.iter().any(|name| {
+            let text = any_ascii::any_ascii(&name.text).to_lowercase();
+            ["bank", "banc", "banq", "masraf"]
+                .iter()
+                .any(|stem| text.contains(stem))
+        })
+    }
+
     pub(super) fn hit(
         &self,
         (list, entry): EntryId,

@@ -25,8 +25,8 @@ const OVERLAP_MAX: usize = 32;
 const CONTINUED_WORDS_MIN: u32 = 6;
 /// How many candidates are scored between two checks for cancellation.
 const CANDIDATES_PER_CHECK: usize = 64;
-/// The least score of a bank's name that only resembles the listed one.
-const RESPELLED_BANK_SCORE_MIN: f32 = 0.9;
+/// The least score of a bank's name that is spelled differently, or that resembles a party which is no bank.
+const LOOK_ALIKE_BANK_SCORE_MIN: f32 = 0.9;
 
 pub(super) struct Search<'a> {
     pub index: &'a Index,
@@ -119,9 +119,8 @@ impl Search<'_> {
             };
             // A threshold that is not a number lets every match through, rather than none.
             let is_too_low = |score| score < self.threshold || score <= known_score;
-            if is_too_low(score)
-                || self.is_bank && score < RESPELLED_BANK_SCORE_MIN && found.is_respelled(reading)
-            {
+            let is_look_alike = || found.is_respelled(reading) || !index.lists_bank(listed.entry);
+            if is_too_low(score) || self.is_bank && score < LOOK_ALIKE_BANK_SCORE_MIN && is_look_alike() {
                 continue;
             }
             let hit =

@@ -105,7 +105,11 @@ async fn country_rules_see_banks_residences_and_holders() {
         json!({ "creditor_agent_postal_address": { "town": "Tehran", "country": "IR" } }),
         json!({ "intermediary_agent_1_branch_postal_address": { "lines": ["Main Street 1", "Tehran, Iran"] } }),
         json!({ "creditor_country_of_residence": "IR" }),
+        json!({ "creditor_agent_name": "Quellmar Bank, Tehran, Iran" }),
+        json!({ "creditor_agent_address": { "town": "Tehran" }, "country": "DE" }),
     ];
+    let namesake = json!({ "creditor_address": { "town": "Tehran", "country": "US" } });
+    assert_eq!(pay(&bank, 9, 2, json!({ "metadata": namesake })).await, "created");
     for (id, metadata) in (10..).zip(stopped) {
         assert_eq!(
             pay(&bank, id, 2, json!({ "metadata": metadata })).await,

@@ -147,9 +147,9 @@ fn a_long_window_runs_until_its_partitions_would_not_fit_the_lock_table() {
         let sql = "select count(*) from pg_inherits where inhparent = 'ledger.transfers'::regclass";
         fixture.sql_in(SEPARATE, sql)
     };
-    // Eight queries, each of which locks a partition and its seven indexes.
+    // Eight queries, each of which locks a partition and its eight indexes.
     let capacity = fixture.sql(
-        "select current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int / 64",
+        "select current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int / 72",
     );
     let create_partitions = |last: &str| {
         let sql = format!(

@@ -11,8 +11,9 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::process::Command;
 
 const PAYMENTS: usize = 1_000;
-const ALLOCATIONS_MAX: f64 = 45.0;
-const INSTRUCTIONS_MAX: f64 = 750_000.0;
+/// Both budgets include screening the remittance text and the reference, which are new in every payment.
+const ALLOCATIONS_MAX: f64 = 140.0;
+const INSTRUCTIONS_MAX: f64 = 1_320_000.0;
 
 #[test]
 #[ignore = "slow: runs the binary"]

@@ -2,7 +2,7 @@
 
 use super::recording::Recording;
 use super::surface::assert_metrics_exist;
-use super::{Release, mismatch, text, write_secret};
+use super::{Release, items, mismatch, text, write_secret};
 use crate::on_postgres::support::{DATABASE, Fixture};
 use harness::binary::shanraq;
 use harness::node::Node;
@@ -42,6 +42,8 @@ pub fn assert_open(release: Release) {
             .args(["cards", "serve", "--json", "--config"])
             .arg(cards.path("cards.toml")),
     );
-    cards.assert_responses(&server);
+    for request in items(&cards.expected["requests"]) {
+        cards.assert_response(&server, request);
+    }
     assert_metrics_exist(&server, &release.read_json("surface.json")["card_vault_metrics"]);
 }

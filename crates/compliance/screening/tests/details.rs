@@ -214,6 +214,18 @@ fn a_bank_is_a_hit_unless_it_only_looks_like_a_listed_party() {
 }
 
 #[test]
+fn a_person_whose_name_ends_like_a_legal_form_is_found_with_a_typing_error() {
+    let index = Index::new([Arc::new(read_list(&[b"name\nPAK HAN SE\n".as_slice()]).unwrap())]);
+    for text in ["PAAK HAN SE", "PAKK HAN SE"] {
+        assert_eq!(
+            index.search(text, screening::DEFAULT_THRESHOLD).len(),
+            1,
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn names_that_are_packed_into_one_are_listed_separately() {
     let read = |name: &str| read_list(&[format!("name,kind\n\"{name}\",entity\n").as_bytes()]).unwrap();
     for (name, expected) in [

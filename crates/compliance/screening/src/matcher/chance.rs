@@ -35,9 +35,22 @@ impl Match<'_> {
             && (self.is_word_of_other_text()
                 || self.names_street()
                 || match self.listed.is_organization {
+                    true if self.may_be_person() => self.shares_only_everyday_words(),
                     true => self.is_other_organization() || self.is_personal_name(),
                     false => self.shares_only_given_names(),
                 })
+    }
+
+    /// Whether only a syllable that is also a legal form, such as the "Se" of "Pak Han Se", makes a listed person an organization.
+    fn may_be_person(&self) -> bool {
+        let marks = self
+            .listed
+            .with_role(|it| matches!(it, Role::Generic | Role::LegalForm(_)));
+        let is_syllable = |it: &Token| {
+            it.spelling.text.len() <= ACRONYM_LETTERS_MAX
+                && it.spelling.text.contains(['a', 'e', 'i', 'o', 'u'])
+        };
+        !self.is_entity && marks != 0 && self.listed.at(marks).all(is_syllable)
     }
 
     fn is_other_organization(&self) -> bool {

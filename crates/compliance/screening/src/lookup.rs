@@ -92,7 +92,11 @@ impl Lookup {
         let mut hits = self.identifier_hits(index, text);
         match kind {
             TextKind::Identifier | TextKind::Place => {}
-            TextKind::Name | TextKind::Bank => hits.extend(search_name(text)?),
+            TextKind::Name => hits.extend(search_name(text)?),
+            TextKind::Bank => {
+                let is_party = |hit: &Hit| matches!(hit.kind, EntryKind::Individual | EntryKind::Entity);
+                hits.extend(search_name(text)?.into_iter().filter(is_party));
+            }
             TextKind::Address => hits.extend(self.address_hits(index, text, threshold, search_name)?),
         }
         if hits.len() > 1 {

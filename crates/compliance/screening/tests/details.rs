@@ -192,7 +192,7 @@ fn the_us_list_may_break_a_name_across_lines_and_has_unmarked_nicknames() {
 #[test]
 fn a_bank_is_a_hit_unless_it_only_looks_like_a_listed_party() {
     let file = "name,kind\nSBERBANK CAPITAL LLC,entity\nBANK SEPAH,entity\nARIAN BANK,entity\nINDUSTRIAL BANK,entity\n\
-        OPTIMA OOO,entity\n";
+        OPTIMA OOO,entity\nQUELLMAR,vessel\n";
     let index = Index::new([Arc::new(read_list(&[file.as_bytes()]).unwrap())]);
     let lookup = Lookup::new(&index);
     for (text, is_hit) in [
@@ -205,6 +205,7 @@ fn a_bank_is_a_hit_unless_it_only_looks_like_a_listed_party() {
         ("Arion Bank", false),
         ("IndusInd Bank", false),
         ("Optima Bank", false),
+        ("Quellmar", false),
     ] {
         // The lower threshold makes each of them a hit as a party's name.
         assert!(!lookup.search(&index, Name, text, 0.7).is_empty(), "{text}");

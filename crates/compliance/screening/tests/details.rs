@@ -192,7 +192,7 @@ fn the_us_list_may_break_a_name_across_lines_and_has_unmarked_nicknames() {
 #[test]
 fn a_bank_is_a_hit_unless_it_only_looks_like_a_listed_party() {
     let file = "name,kind\nSBERBANK CAPITAL LLC,entity\nBANK SEPAH,entity\nARIAN BANK,entity\nINDUSTRIAL BANK,entity\n\
-        OPTIMA OOO,entity\n";
+        OPTIMA OOO,entity\nQUELLMAR,vessel\n";
     let index = Index::new([Arc::new(read_list(&[file.as_bytes()]).unwrap())]);
     let lookup = Lookup::new(&index);
     for (text, is_hit) in [
@@ -205,11 +205,24 @@ fn a_bank_is_a_hit_unless_it_only_looks_like_a_listed_party() {
         ("Arion Bank", false),
         ("IndusInd Bank", false),
         ("Optima Bank", false),
+        ("Quellmar", false),
     ] {
         // The lower threshold makes each of them a hit as a party's name.
         assert!(!lookup.search(&index, Name, text, 0.7).is_empty(), "{text}");
         let hits = lookup.search(&index, Bank, text, 0.7);
         assert_eq!(!hits.is_empty(), is_hit, "{text}: {hits:?}");
+    }
+}
+
+#[test]
+fn a_person_whose_name_ends_like_a_legal_form_is_found_with_a_typing_error() {
+    let index = Index::new([Arc::new(read_list(&[b"name\nPAK HAN SE\n".as_slice()]).unwrap())]);
+    for text in ["PAAK HAN SE", "PAKK HAN SE"] {
+        assert_eq!(
+            index.search(text, screening::DEFAULT_THRESHOLD).len(),
+            1,
+            "{text}"
+        );
     }
 }
 

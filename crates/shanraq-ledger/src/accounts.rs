@@ -6,8 +6,9 @@
 use crate::cow::{CowChunks, SharedChunks};
 use crate::hash::IdHasher;
 use crate::hot_path::prefetch;
-use crate::{Account, AccountFlags, AccountId, AccountNumber, TimestampNs};
+use crate::{Account, AccountFlags, AccountId, AccountNumber, LedgerId, TimestampNs};
 use hashbrown::HashTable;
+use std::collections::BTreeMap;
 
 /// Length of the prefix that identifies encrypted metadata, which starts with its synthetic nonce and tag.
 const TAG_BYTES: usize = 32;
@@ -57,6 +58,8 @@ pub(crate) struct Accounts {
     tags: CowChunks<MetadataTag>,
     index: HashTable<u32>,
     hasher: IdHasher,
+    /// The number of accounts in each ledger that has any.
+    counts: BTreeMap<LedgerId, u32>,
 }
 
 impl Accounts {
@@ -67,6 +70,7 @@ impl Accounts {
             tags: CowChunks::default(),
             index: HashTable::new(),
             hasher,
+            counts: BTreeMap::new(),
         }
     }
 
@@ -120,6 +124,10 @@ impl Accounts {
         self.accounts.iter()
     }
 
+    pub(crate) fn counts(&self) -> &BTreeMap<LedgerId, u32> {
+        &self.counts
+    }
+
     /// The account's id must not be in the table yet.
     ///
     /// # Panics
@@ -130,6 +138,7 @@ impl Accounts {
         created_closed: bool,
         tag: Option<MetadataTag>,
     ) -> AccountNumber {
+        *self.counts.entry(account.ledger).or_default() += 1;
         let tag = tag.map_or(0, |tag| self.tags.push(tag) as u32 + 1);
         let number = u32::try_from(self.accounts.push(account)).unwrap_or(u32::MAX);
         assert!(number != AccountNumber::NONE.0, "account numbers are exhausted");
@@ -150,6 +159,9 @@ impl Accounts {
         let Some(account) = self.accounts.pop() else {
             return;
         };
+        if let Some(count @ 2..) = self.counts.remove(&account.ledger) {
+            self.counts.insert(account.ledger, count - 1);
+        }
         let number = self.len();
         let hash = self.hasher.hash(account.id.0);
         if let Ok(entry) = self.index.find_entry(hash, |&other| other == number) {

@@ -189,6 +189,12 @@ impl Ledger {
         self.accounts.len()
     }
 
+    /// The number of accounts in each ledger that has any. It visits no account.
+    #[must_use]
+    pub fn account_counts(&self) -> &BTreeMap<LedgerId, u32> {
+        self.accounts.counts()
+    }
+
     /// Looks up an account by id.
     #[must_use]
     pub fn account(&self, id: AccountId) -> Option<(AccountNumber, &Account)> {

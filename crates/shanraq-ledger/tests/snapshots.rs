@@ -2,13 +2,14 @@
 
 use crate::fixture;
 
-use fixture::{Fixture, account, pending, transfer};
+use fixture::{Fixture, WithFlags, account, pending, transfer};
 use shanraq_ledger::{
-    ActorId, Amount, Archive, ArchiveFault, Command, CommandBody, CreateTransferResult as R, Events, Ledger,
-    NoArchive, Outcome, Resolution, RestoreError, RowNumber, TimestampNs, Transfer, TransferId, Used,
-    Violation,
+    Account, AccountFlags, ActorId, Amount, Archive, ArchiveFault, Command, CommandBody,
+    CreateTransferResult as R, Events, Ledger, LedgerId, NoArchive, Outcome, Resolution, RestoreError,
+    RowNumber, TimestampNs, Transfer, TransferId, Used, Violation,
 };
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 fn small_ledger() -> Fixture {
     let accounts: Vec<_> = (1..=200).map(account).collect();
@@ -38,6 +39,21 @@ fn a_snapshot_is_unaffected_by_later_commands() {
     assert_eq!(snapshot.open_pendings().count(), 1);
     assert_eq!(fixture.ledger.accounts().count(), 201);
     assert_ne!(fixture.encoded_snapshot(), encoded_before);
+}
+
+#[test]
+fn account_counts_omit_a_failed_chain_and_survive_a_restore() {
+    let in_ledger = |id, ledger| Account {
+        ledger: LedgerId(ledger),
+        ..account(id)
+    };
+    let mut fixture = Fixture::with_accounts(&[account(1), account(2), in_ledger(3, 2)]);
+    let linked = |id, ledger| in_ledger(id, ledger).with_flags(AccountFlags::LINKED);
+    fixture.create_accounts(&[linked(4, 2), linked(5, 3), account(0)]);
+    let expected = BTreeMap::from([(LedgerId(1), 2), (LedgerId(2), 1)]);
+    assert_eq!(fixture.ledger.account_counts(), &expected);
+    let restored = Ledger::restore(&fixture.encoded_snapshot()).unwrap();
+    assert_eq!(restored.account_counts(), &expected);
 }
 
 #[test]

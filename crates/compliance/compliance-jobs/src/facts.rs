@@ -36,6 +36,7 @@ impl Service {
             Monitoring {
                 monitored_until_ns: time(&metrics.monitored_until_ns),
                 forgotten_payments: metrics.forgotten_by_live_monitor.load(Relaxed),
+                has_unread_ledgers: self.has_unread_ledgers(),
                 undecided_ledgers: self.undecided_ledgers(&rules).len(),
                 rules_off: rules_off.map(Rule::name).collect(),
                 disabling_settings: rules.disabling_settings(),

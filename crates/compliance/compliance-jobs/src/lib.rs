@@ -57,6 +57,8 @@ use tokio::sync::{Mutex, Notify};
 
 /// How often the background loops look for work. A change that arrives through this node wakes them at once.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How soon every node reports a ledger that has no decision about structuring. With shards, each reading calls all of them.
+const LEDGER_READING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why compliance work failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -90,8 +92,7 @@ pub struct Service {
     prepared_tables: Arc<Mutex<Option<Arc<screener::Tables>>>>,
     lanes: screener::Lanes,
     is_monitor_live: AtomicBool,
-    /// The ledgers that this process has seen in use. Each needs a decision about structuring.
-    known_ledgers: std::sync::Mutex<std::collections::BTreeSet<u32>>,
+    ledger_reading: std::sync::Mutex<monitoring::LedgerReading>,
     books: Mutex<books::Books>,
     seal_results: seal_checks::Results,
     booked_texts: monitoring::BookedTexts,
@@ -110,7 +111,7 @@ impl Service {
             prepared_tables: Arc::default(),
             lanes: screener::Lanes::default(),
             is_monitor_live: AtomicBool::new(false),
-            known_ledgers: std::sync::Mutex::default(),
+            ledger_reading: std::sync::Mutex::default(),
             books: Mutex::default(),
             seal_results: seal_checks::Results::default(),
             booked_texts: monitoring::BookedTexts::default(),
@@ -147,6 +148,13 @@ impl Service {
         );
         tasks.spawn(long("aml"), (self.clone(), None), |(it, monitor)| {
             it.run(it.monitor_new_rows(monitor))
+        });
+        let ledgers = Schedule::new("aml-ledgers", LEDGER_READING_INTERVAL);
+        tasks.spawn(ledgers, self.clone(), |it| {
+            Box::pin(async move {
+                it.read_monitored_ledgers().await;
+                Ok(())
+            })
         });
         tasks.spawn(long("integrity"), (self.clone(), None), |(it, checker)| {
             it.run(it.check_integrity(checker))

@@ -11,6 +11,7 @@ mod setup;
 
 pub use booked_texts::BookedText;
 pub(crate) use booked_texts::BookedTexts;
+pub(crate) use setup::LedgerReading;
 
 use crate::{ComplianceError, Service, compute, oldest_first, posts_money};
 use aml::{Alert, Backtest, CaseState, Monitor, Report, Rule, Rules};
@@ -18,7 +19,7 @@ use boxed_async::boxed;
 use controls_state::compliance::{Compliance, ComplianceAction, ComplianceCase};
 use findings::{CUSTOMER_KEY_SUFFIX, finding, is_cited_for_account, subject_of};
 use history::{Filter, Order};
-use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, LedgerId, TimestampNs, Transfer, TransferId};
+use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferId};
 use node::{AccountEntryFilter, ShardId, SystemClock};
 use parties::{CustomerMask, Observed, PartyReader};
 use std::collections::HashSet;
@@ -254,10 +255,6 @@ impl Service {
             true => drop(self.booked_texts.take_until(started_at)),
             false => self.booked_texts.clear(),
         }
-        if is_live {
-            let described = self.node.ledger_descriptions().await?;
-            self.note_ledgers(described.iter().map(|it| it.ledger));
-        }
         result
     }
 
@@ -299,7 +296,6 @@ impl Service {
             let is_caught_up = page.is_none();
             let page = page.unwrap_or_default();
             let last_time = page.last().map_or(0, |it| it.payment.timestamp_ns);
-            self.note_ledgers(page.iter().map(|it| LedgerId(it.payment.ledger)));
             let before = live.monitor.counters();
             // This state is newer than the page, so it has every closing that preceded one of its payments.
             let (node, current) = (self.node.clone(), self.node.controls());

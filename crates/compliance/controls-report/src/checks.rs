@@ -478,6 +478,7 @@ pub(crate) fn transaction_monitoring(facts: &Facts) -> Verdict {
     }
     let is_partly_off = !monitoring.rules_off.is_empty() || !monitoring.disabling_settings.is_empty();
     match facts.age_s(until) > MONITORING_LAG_MAX_S {
+        false if monitoring.has_unread_ledgers => (Unknown, evidence + " The ledgers could not be listed."),
         false if is_partly_off => (Off, evidence),
         is_behind => fail_if(is_behind, evidence),
     }

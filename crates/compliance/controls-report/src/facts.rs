@@ -290,6 +290,8 @@ pub struct SanctionsList {
 pub struct Monitoring {
     /// The time up to which it has seen all transfers.
     pub monitored_until_ns: Option<u64>,
+    /// Whether the ledgers could not be listed, so that `undecided_ledgers` may be too low.
+    pub has_unread_ledgers: bool,
     /// The ledgers that have no decision about structuring.
     pub undecided_ledgers: usize,
     /// The names of the rules that are off, in all ledgers or in some.

@@ -118,6 +118,7 @@ const MISSING_EVIDENCE: &[(&[&str], Change)] = &[
     (&["retention"], |it| on(&mut it.retention).last_run_ns = None),
     (&["sanctions_screening"], |it| on(&mut it.screening).is_rescreen_due = true),
     (&["transaction_monitoring"], |it| on(&mut it.monitoring).monitored_until_ns = None),
+    (&["transaction_monitoring"], |it| on(&mut it.monitoring).has_unread_ledgers = true),
 ];
 
 fn ids_after(change: Change, status: Status) -> Vec<String> {

@@ -4,7 +4,7 @@
 //! its real counterparty, and still balance alone. A mirror is created only for an account that is known to exist.
 
 use crate::Fault;
-use crate::machine::Step;
+use crate::machine::{Shards, Step};
 use crate::message::{Cause, Objection};
 use ledger::{
     Account, AccountFlags, AccountId, ActorId, Amount, Archive, Candidate, Code, Command, CommandBody,
@@ -30,20 +30,41 @@ enum Internal {
     WithoutDebits = 4,
 }
 
-impl Step<'_> {
+impl Shards {
     /// The suffix is the shard (16 bits), the kind (8) and a number (64).
     fn internal_id(&self, kind: Internal, number: u64) -> u128 {
-        let suffix = (u128::from(self.state.shard.0) << 72) | ((kind as u128) << 64) | u128::from(number);
-        self.state.placement.internal().id(suffix)
+        let suffix = (u128::from(self.shard.0) << 72) | ((kind as u128) << 64) | u128::from(number);
+        self.placement.internal().id(suffix)
     }
 
+    /// The ledgers in which this shard knows of a client's account, in ascending order. A mirror or a transit account
+    /// implies one, whereas the accounts for consuming ids do not.
+    #[must_use]
+    pub fn ledgers_with_accounts(&self, ledger: &Ledger) -> Vec<LedgerId> {
+        use Internal::{Closed, Transit, WithoutCredits, WithoutDebits};
+        let failure_accounts = [Transit, Closed, WithoutCredits, WithoutDebits]
+            .into_iter()
+            .filter_map(|kind| ledger.account(AccountId(self.internal_id(kind, FAILURE_LEDGER.0.into()))))
+            .count();
+        let counts = ledger.account_counts().iter();
+        counts
+            .filter(|&(&id, &count)| id != FAILURE_LEDGER || count as usize > failure_accounts)
+            .map(|(id, _)| *id)
+            .collect()
+    }
+}
+
+impl Step<'_> {
     pub(crate) fn next_internal_id(&mut self) -> TransferId {
         self.state.internal_ids += 1;
-        TransferId(self.internal_id(Internal::Transfer, self.state.internal_ids))
+        TransferId(
+            self.state
+                .internal_id(Internal::Transfer, self.state.internal_ids),
+        )
     }
 
     pub(crate) fn transit_account(&self, ledger: LedgerId) -> AccountId {
-        AccountId(self.internal_id(Internal::Transit, ledger.0.into()))
+        AccountId(self.state.internal_id(Internal::Transit, ledger.0.into()))
     }
 
     /// Adds the rows and accounts of a ledger command to those of the entry.
@@ -168,7 +189,7 @@ impl Step<'_> {
             Internal::WithoutDebits => AccountFlags::CREDITS_MUST_NOT_EXCEED_DEBITS,
             Internal::Transit | Internal::Transfer => AccountFlags::empty(),
         };
-        let id = AccountId(self.internal_id(kind, FAILURE_LEDGER.0.into()));
+        let id = AccountId(self.state.internal_id(kind, FAILURE_LEDGER.0.into()));
         self.open_accounts([(id, FAILURE_LEDGER)], flags)?;
         Ok(id)
     }

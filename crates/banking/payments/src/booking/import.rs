@@ -158,24 +158,33 @@ impl From<ImportFailure> for PaymentsError {
     }
 }
 
-/// Gives a ledger what the mapping states about it, before anything is booked on it.
-pub(crate) fn describe_ledger(
+/// Gives ledgers what the mapping states about them, before anything is booked on them.
+pub(crate) fn describe_ledgers(
     mapping: &Mapping,
     port: &mut dyn LedgerPort,
-    ledger: LedgerId,
+    ledgers: impl IntoIterator<Item = LedgerId>,
 ) -> Result<(), PaymentsError> {
-    let Some(currency) = mapping.currency_of_ledger(ledger) else {
+    let currencies: Vec<_> = ledgers
+        .into_iter()
+        .filter_map(|it| mapping.currency_of_ledger(it))
+        .collect();
+    if currencies.is_empty() {
         return Ok(());
-    };
-    let stored = port.ledger_descriptions()?;
-    match port.describe_ledger(&currency.description(&stored))? {
-        DescribeLedgerResult::Described | DescribeLedgerResult::Unchanged => Ok(()),
-        rejection => Err(PaymentsError::Ledger {
-            ledger: ledger.0,
-            text: format!(
-                "cannot hold {} with {} decimals: {rejection}",
-                currency.code, currency.scale
-            ),
-        }),
     }
+    let stored = port.ledger_descriptions()?;
+    for currency in currencies {
+        match port.describe_ledger(&currency.description(&stored))? {
+            DescribeLedgerResult::Described | DescribeLedgerResult::Unchanged => {}
+            rejection => {
+                return Err(PaymentsError::Ledger {
+                    ledger: currency.ledger.0,
+                    text: format!(
+                        "cannot hold {} with {} decimals: {rejection}",
+                        currency.code, currency.scale
+                    ),
+                });
+            }
+        }
+    }
+    Ok(())
 }

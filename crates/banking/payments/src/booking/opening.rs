@@ -4,7 +4,7 @@
 //! negative one debits it, and `clearing:NAME` names a clearing account.
 
 use crate::booking::accounts::{AccountCache, AccountOpener};
-use crate::booking::import::describe_ledger;
+use crate::booking::import::describe_ledgers;
 use crate::planning::directory_reader::DirectoryReader;
 use crate::planning::resolve::look_up_transfers;
 use crate::readers::csv_reader;
@@ -322,9 +322,7 @@ fn book_openings(
         .iter()
         .map(|plan| plan.new_transfer.transfer.ledger)
         .collect();
-    for ledger in ledgers {
-        describe_ledger(mapping, port, ledger)?;
-    }
+    describe_ledgers(mapping, port, ledgers)?;
     let mut accounts = AccountCache::default();
     let used_accounts = planned
         .iter()

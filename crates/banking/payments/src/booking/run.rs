@@ -5,7 +5,7 @@
 //! suspected duplicates, not due yet), then books the rest, and then reports all rows in file order.
 
 use crate::booking::accounts::{AccountCache, AccountOpener};
-use crate::booking::import::describe_ledger;
+use crate::booking::import::describe_ledgers;
 use crate::booking::submission::{Booking, Submission};
 use crate::booking::{ImportFailure, ReportSink};
 use crate::planning::FuturePaymentPolicy;
@@ -323,11 +323,9 @@ impl<'a> BookingPass<'a> {
             return Ok(());
         }
         let plans = || rows.iter().filter_map(|row| Some(&row.bookable.as_ref()?.plan));
-        for ledger in plans().map(|plan| plan.transfer.ledger) {
-            if self.described_ledgers.insert(ledger) {
-                describe_ledger(self.context.mapping, port, ledger)?;
-            }
-        }
+        let ledgers = plans().map(|plan| plan.transfer.ledger);
+        let new_ledgers: Vec<LedgerId> = ledgers.filter(|it| self.described_ledgers.insert(*it)).collect();
+        describe_ledgers(self.context.mapping, port, new_ledgers)?;
         self.accounts.load_and_open(
             port,
             plans().flat_map(|plan| [&plan.debit, &plan.credit]),

@@ -6,18 +6,29 @@ use crate::{ComplianceError, Service, oldest_first};
 use aml::Rules;
 use boxed_async::boxed;
 use history::Filter;
-use ledger::{AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId};
+use ledger::{AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerDescription};
 use node::AccountView;
 use std::collections::BTreeSet;
-use std::sync::PoisonError;
+use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
 
 /// A code with more accounts is a product for customers, such as a loan.
 const ACCOUNTS_PER_CODE_MAX: u32 = 100;
 /// A person has to review the list, and it must fit into a request.
 const PROPOSED_ACCOUNTS_MAX: usize = 500;
+/// The controls report waits no longer than this for a node whose ledger does not answer.
+const LEDGER_READING_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The ledgers as last read from the replicated state, for the health checks and the facts, which must not wait.
+#[derive(Default)]
+pub(crate) struct LedgerReading {
+    ids: BTreeSet<u32>,
+    /// Whether the latest attempt has reached every shard. Otherwise, `ids` may lack a ledger.
+    is_complete: bool,
+}
 
 impl Service {
-    /// Every ledger that has a description or an account, except the probe's. It visits all accounts.
+    /// Every ledger that has a description or an account, except the probe's.
     ///
     /// # Errors
     /// [`ComplianceError::Read`].
@@ -25,25 +36,40 @@ impl Service {
     pub async fn find_ledgers(&self) -> Result<Vec<LedgerDescription>, ComplianceError> {
         let mut ledgers = self.node.list_ledgers(None).await?;
         ledgers.retain(|it| it.ledger != self.probe_ledger);
-        self.note_ledgers(ledgers.iter().map(|it| it.ledger));
         Ok(ledgers)
     }
 
-    pub(super) fn note_ledgers(&self, ledgers: impl Iterator<Item = LedgerId>) {
-        let mut known = self.known_ledgers.lock().unwrap_or_else(PoisonError::into_inner);
-        known.extend(ledgers.filter(|it| *it != self.probe_ledger).map(|it| it.0));
+    /// While monitoring is on, reads the ledgers for [`Self::undecided_ledgers`]. A failure leaves the control unknown, and
+    /// its cause is reported elsewhere.
+    #[boxed]
+    pub async fn read_monitored_ledgers(&self) {
+        if self.node.controls().compliance().monitoring().is_none() {
+            return;
+        }
+        let result = tokio::time::timeout(LEDGER_READING_TIMEOUT, self.node.list_all_ledgers()).await;
+        let ledgers = result.ok().and_then(Result::ok);
+        let mut reading = self.lock_ledger_reading();
+        reading.is_complete = ledgers.is_some();
+        // No ledger ever disappears, and an earlier reading can finish after a later one.
+        let ids = ledgers.into_iter().flatten().map(|it| it.ledger);
+        reading
+            .ids
+            .extend(ids.filter(|it| *it != self.probe_ledger).map(|it| it.0));
     }
 
-    /// The ledgers for which the rules have no decision about structuring, among those that the monitor or
-    /// [`Self::find_ledgers`] has seen.
+    fn lock_ledger_reading(&self) -> MutexGuard<'_, LedgerReading> {
+        self.ledger_reading.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The ledgers for which the rules have no decision about structuring, as of [`Self::read_monitored_ledgers`].
     #[must_use]
     pub fn undecided_ledgers(&self, rules: &Rules) -> Vec<u32> {
-        let known = self
-            .known_ledgers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
-        rules.undecided_ledgers(&Vec::from_iter(known))
+        let ids: Vec<u32> = self.lock_ledger_reading().ids.iter().copied().collect();
+        rules.undecided_ledgers(&ids)
+    }
+
+    pub(crate) fn has_unread_ledgers(&self) -> bool {
+        !self.lock_ledger_reading().is_complete
     }
 
     /// The accounts that seem to be the bank's own, in ascending order. None has an owner or another sign of a customer.

@@ -172,10 +172,24 @@ impl Node {
         &self,
         include: Option<AccountFilter>,
     ) -> Result<Vec<LedgerDescription>, ReadError> {
-        match self.all_shards() {
-            Some(shards) => Box::pin(shards.list_ledgers(include)).await,
-            None => self.local_list_ledgers(or_all(include)).await,
+        match (self.all_shards(), include) {
+            (Some(shards), include) => Box::pin(shards.list_ledgers(include)).await,
+            (None, Some(include)) => self.local_list_ledgers(include).await,
+            (None, None) => self.list_all_ledgers().await,
         }
+    }
+
+    /// Like [`Self::list_ledgers`] without a filter, but fails while a shard is down. It visits no account.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    #[boxed]
+    pub async fn list_all_ledgers(&self) -> Result<Vec<LedgerDescription>, ReadError> {
+        let ids = match self.all_shards() {
+            Some(shards) => Box::pin(shards.ledgers_with_accounts()).await?,
+            None => self.local_ledgers_with_accounts().await?,
+        };
+        self.with_described_ledgers(ids).await
     }
 
     /// The newest open holds that debit or credit an account and were created before `before`, newest first.

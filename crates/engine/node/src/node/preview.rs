@@ -6,8 +6,11 @@ use crate::reads::{Inspection, StateRead};
 use crate::{Clock as _, ReadError};
 use boxed_async::boxed;
 use controls_state::compliance::{Counter, LimitSubject};
-use ledger::{AccountId, ActorId, Archive, Control, Events, LedgerDescription, Transfer, TransferReply};
+use ledger::{
+    AccountId, ActorId, Archive, Control, Events, LedgerDescription, LedgerId, Transfer, TransferReply,
+};
 use state::State;
+use std::collections::BTreeMap;
 
 impl Node {
     pub(super) async fn local_preview(
@@ -29,6 +32,30 @@ impl Node {
     pub async fn ledger_descriptions(&self) -> Result<Vec<LedgerDescription>, ReadError> {
         self.inspect(|state, _| state.ledger().descriptions().cloned().collect())
             .await
+    }
+
+    pub(super) async fn local_ledgers_with_accounts(&self) -> Result<Vec<LedgerId>, ReadError> {
+        self.inspect(|state, _| match state.shards() {
+            Some(shards) => shards.ledgers_with_accounts(state.ledger()),
+            None => state.ledger().account_counts().keys().copied().collect(),
+        })
+        .await
+    }
+
+    /// Lists these ledgers and all that have a description, each once and in ascending id order.
+    pub(super) async fn with_described_ledgers(
+        &self,
+        ids: Vec<LedgerId>,
+    ) -> Result<Vec<LedgerDescription>, ReadError> {
+        let described = self.ledger_descriptions().await?;
+        let mut ledgers: BTreeMap<_, _> = described.into_iter().map(|it| (it.ledger, it)).collect();
+        for ledger in ids {
+            ledgers.entry(ledger).or_insert_with(|| LedgerDescription {
+                ledger,
+                ..LedgerDescription::default()
+            });
+        }
+        Ok(ledgers.into_values().collect())
     }
 
     pub(super) async fn local_limit_usage(

@@ -141,6 +141,7 @@ impl World {
             }
         }
         self.check_copies()?;
+        self.check_ledgers()?;
         // Credits minus debits. The sums wrap, because only their difference matters.
         let mut net = BTreeMap::<LedgerId, u128>::new();
         let mut add = |ledger, credits: u128, debits: u128| {
@@ -174,6 +175,18 @@ impl World {
             net.values().all(|net| *net == 0),
             "clearing differs from the legs in flight: {net:?}"
         );
+        Ok(())
+    }
+
+    /// The shards list exactly the ledgers in which one of them owns an account.
+    fn check_ledgers(&self) -> Checked {
+        let (mut listed, mut owned) = (BTreeSet::<LedgerId>::new(), BTreeSet::<LedgerId>::new());
+        for node in &self.nodes {
+            listed.extend(node.shards.ledgers_with_accounts(&node.ledger));
+            let own = node.ledger.accounts().filter(|it| node.shards.owns(it.id.0));
+            owned.extend(own.map(|it| it.ledger));
+        }
+        ensure!(listed == owned, "the shards list {listed:?} instead of {owned:?}");
         Ok(())
     }
 

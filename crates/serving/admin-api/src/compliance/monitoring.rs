@@ -69,7 +69,16 @@ async fn own_accounts(call: &Call, service: &Service) -> Vec<u128> {
         .unwrap_or_default()
 }
 
-fn status(state: &ApiState, call: &Call, mut own_accounts: Vec<u128>) -> RestResult<MonitoringStatus> {
+fn ledger_numbers(ledgers: &[LedgerDescription]) -> Vec<u32> {
+    ledgers.iter().map(|it| it.ledger.0).collect()
+}
+
+fn status(
+    state: &ApiState,
+    call: &Call,
+    ledgers: &[LedgerDescription],
+    mut own_accounts: Vec<u128>,
+) -> RestResult<MonitoringStatus> {
     let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let controls = state.gateway.controls.controls(call.auth_request())?;
     let in_force = service.monitoring_rules()?;
@@ -87,7 +96,7 @@ fn status(state: &ApiState, call: &Call, mut own_accounts: Vec<u128>) -> RestRes
     own_accounts.retain(|id| !controls.compliance().is_approved_bank_account(*id));
     json_response(&MonitoringStatus {
         enabled,
-        undecided_ledgers: service.undecided_ledgers(&rules),
+        undecided_ledgers: rules.undecided_ledgers(&ledger_numbers(ledgers)),
         rules,
         rules_off: rules_off.into_iter().map(|it| it.name().to_owned()).collect(),
         proposed_exempt_accounts: own_accounts.into_iter().map(Decimal).collect(),
@@ -98,12 +107,12 @@ fn status(state: &ApiState, call: &Call, mut own_accounts: Vec<u128>) -> RestRes
 async fn get(state: ApiState, call: Call, input: Input) -> RestResult<MonitoringStatus> {
     params::parse_query(input.uri.query(), &[])?;
     let service = state.gateway.controls.compliance_service(call.auth_request())?;
-    within(&call, service.find_ledgers()).await?;
+    let ledgers = within(&call, service.find_ledgers()).await?;
     let proposed = match service.monitoring_rules()? {
         Some(_) => Vec::new(),
         None => own_accounts(&call, service).await,
     };
-    status(&state, &call, proposed)
+    status(&state, &call, &ledgers, proposed)
 }
 
 /// The refusal of rules that lack a decision about structuring. It says what to add for each ledger.
@@ -130,11 +139,10 @@ async fn rules_to_enable(
     state: &ApiState,
     call: &Call,
     mut given: Option<Rules>,
+    ledgers: &[LedgerDescription],
     own_accounts: &[u128],
 ) -> Result<Rules, ApiError> {
-    let service = state.gateway.controls.compliance_service(call.auth_request())?;
-    let ledgers = within(call, service.find_ledgers()).await?;
-    let numbers: Vec<u32> = ledgers.iter().map(|it| it.ledger.0).collect();
+    let numbers = ledger_numbers(ledgers);
     let (needs_approval, has_safe_defaults) = {
         let controls = state.gateway.controls.controls(call.auth_request())?;
         (controls.approval().is_some(), controls.has_safe_defaults())
@@ -151,7 +159,7 @@ async fn rules_to_enable(
     let mut rules = resolve(state, call, given)?;
     let missing = rules.undecided_ledgers(&numbers);
     if !missing.is_empty() {
-        return Err(undecided(&ledgers, &missing));
+        return Err(undecided(ledgers, &missing));
     }
     // A node of the previous release cannot read these fields, and would stop monitoring.
     if !has_safe_defaults {
@@ -171,11 +179,12 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetMonitoring>) -> Re
     let body = input.read(&state, &call).await?;
     let service = state.gateway.controls.compliance_service(call.auth_request())?;
     let SetMonitoring { enabled, rules } = body.parse()?;
+    let ledgers = within(&call, service.find_ledgers()).await?;
     let mut proposed = Vec::new();
     let rules = match enabled {
         true => {
             proposed = own_accounts(&call, service).await;
-            rules_to_enable(&state, &call, rules, &proposed).await?
+            rules_to_enable(&state, &call, rules, &ledgers, &proposed).await?
         }
         false => resolve(&state, &call, rules)?,
     };
@@ -186,7 +195,7 @@ async fn set(state: ApiState, call: Call, mut input: Input<SetMonitoring>) -> Re
         .controls
         .set_compliance(call.auth_request(), setting)
         .await?;
-    status(&state, &call, proposed)
+    status(&state, &call, &ledgers, proposed)
 }
 
 /// For the export of a case: the subject's later payments that the case does not cite, and whether there are more.

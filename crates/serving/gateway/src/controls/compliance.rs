@@ -18,10 +18,6 @@ use node::{ReadError, RequestBody, SubmitError};
 use policy::{Environment, Verdict};
 use reconciliation::Report;
 use std::sync::Arc;
-use std::time::Duration;
-
-/// The controls report waits no longer than this for a node whose ledger does not answer.
-const LEDGER_SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Controls {
     /// Starts the node's compliance and data protection work.
@@ -76,19 +72,17 @@ impl Controls {
             .await
     }
 
-    /// Whether monitoring is on, and has no decision about structuring for a ledger that this node has seen.
+    /// Whether monitoring is on, and has no decision about structuring for a ledger. The ledgers are a few seconds old at most,
+    /// unless they cannot be read.
     #[must_use]
     pub fn lacks_structuring_decision(&self) -> bool {
         let rules = self.compliance.monitoring_rules().ok().flatten();
         rules.is_some_and(|rules| !self.compliance.undecided_ledgers(&rules).is_empty())
     }
 
-    /// Looks for ledgers that the monitor has not seen, because they have neither a description nor a recent payment.
+    /// Reads the ledgers now, so that the facts of the controls report cover the newest one.
     pub async fn find_monitored_ledgers(&self) {
-        if self.node.controls().compliance().monitoring().is_some() {
-            // A node that cannot read reports that elsewhere, and the next check looks again.
-            _ = tokio::time::timeout(LEDGER_SEARCH_TIMEOUT, self.compliance.find_ledgers()).await;
-        }
+        self.compliance.read_monitored_ledgers().await;
     }
 
     /// Takes a step in a case. While approval is on, clearing or reopening a sanctions hit becomes a proposal.

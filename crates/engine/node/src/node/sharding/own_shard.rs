@@ -352,21 +352,7 @@ impl OwnShard<'_> {
     }
 
     pub(super) async fn ledgers(self) -> Result<Vec<LedgerId>, ReadError> {
-        let (view, placement, shard) = (
-            self.node.ledger_view().await?,
-            self.placement.clone(),
-            self.node.shard(),
-        );
-        run_query(move || {
-            let own = view
-                .snapshot
-                .accounts()
-                .filter(|it| placement.is_owned_by(shard, it.id.0));
-            let mut ledgers = BTreeSet::new();
-            ledgers.extend(own.map(|it| it.ledger));
-            Ok(ledgers.into_iter().collect())
-        })
-        .await
+        self.node.local_ledgers_with_accounts().await
     }
 
     pub(super) async fn open_holds(

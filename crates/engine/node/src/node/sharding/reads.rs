@@ -256,22 +256,11 @@ impl AllShards {
         &self,
         include: Option<AccountFilter>,
     ) -> Read<Vec<LedgerDescription>> {
-        let mut described: BTreeMap<_, _> = self
-            .node
-            .inspect(|state, _| {
-                state
-                    .ledger()
-                    .descriptions()
-                    .map(|it| (it.ledger, it.clone()))
-                    .collect()
-            })
-            .await?;
-        let mut ledgers: BTreeSet<_> = described.keys().copied().collect();
-        match include {
-            None => {
-                let lists = self.on_each(|shard| empty_if_down(shard.ledgers())).await?;
-                ledgers.extend(lists.into_iter().flatten());
-            }
+        let ids = match include {
+            None => self
+                .on_each(|shard| empty_if_down(shard.ledgers()))
+                .await?
+                .concat(),
             Some(include) => {
                 let accounts = self.on_each(|shard| {
                     empty_if_down(
@@ -280,18 +269,15 @@ impl AllShards {
                 });
                 let accounts = accounts.await?.into_iter().flatten();
                 let selected = move || Ok(accounts.filter(include).map(|it| it.ledger).collect());
-                ledgers.extend(run_query::<BTreeSet<_>>(selected).await?);
+                Vec::from_iter(run_query::<BTreeSet<LedgerId>>(selected).await?)
             }
-        }
-        Ok(ledgers
-            .into_iter()
-            .map(|ledger| {
-                described.remove(&ledger).unwrap_or(LedgerDescription {
-                    ledger,
-                    ..LedgerDescription::default()
-                })
-            })
-            .collect())
+        };
+        self.node.with_described_ledgers(ids).await
+    }
+
+    /// Several shards can name the same ledger.
+    pub(in crate::node) async fn ledgers_with_accounts(&self) -> Read<Vec<LedgerId>> {
+        Ok(self.on_each(|shard| shard.ledgers()).await?.concat())
     }
 
     pub(in crate::node) async fn open_holds(

@@ -418,6 +418,37 @@ async fn monitoring_passes_only_with_a_structuring_threshold_for_every_ledger() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_ledger_without_a_structuring_decision_is_still_reported_after_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let start = async || {
+        let server = Server::start_with(ApiConfig::default(), |options| {
+            options.directory = directory.path().into()
+        });
+        server.await
+    };
+    let bank = Bank::on(start().await).await;
+    let structuring = json!({ "thresholds": [{ "ledger": 978, "amount": "1000000" }] });
+    let rules = json!({ "enabled": true, "rules": { "structuring": structuring } });
+    bank.set("/v1/aml/rules", rules).await;
+    // Neither a description nor a payment reveals this ledger.
+    let accounts = json!({ "accounts": [{ "id": "21", "ledger": 398, "code": 10 }] });
+    bank.post(&bank.root_key, "/v1/accounts", accounts).await.ok();
+    let Bank { server, root_key } = bank;
+    server.stop().await;
+
+    let bank = Bank {
+        server: start().await,
+        root_key,
+    };
+    let key = &bank.root_key;
+    let status = bank.get(key, "/v1/aml/rules").await.ok();
+    assert_eq!(status["undecided_ledgers"], json!([398]));
+    assert_status(&bank.report().await, "transaction_monitoring", "fail");
+    let problems = bank.get(key, "/status").await.ok()["problems"].to_string();
+    assert!(problems.contains("NOD-0061"), "{problems}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn erasure_fails_once_the_key_store_is_lost() {
     let directory = tempfile::tempdir().unwrap();
     let store = directory.path().join("store");

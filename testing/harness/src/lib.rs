@@ -18,6 +18,7 @@ pub mod endpoint;
 pub mod environment;
 pub mod etcd;
 pub mod external_server;
+pub mod files;
 pub mod load;
 pub mod node;
 pub mod provider;

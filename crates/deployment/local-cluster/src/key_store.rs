@@ -25,8 +25,11 @@ pub(crate) fn create_default(cluster: &LocalCluster) -> Result<(), ClusterError>
     let objects = fs::read_dir(&store).map_err(|e| ClusterError::io("read", &store, e))?;
     for path in objects.flatten().map(|it| it.path()).chain([store.clone()]) {
         // The nodes' user can write here, so a link must not be followed.
-        lchown(&path, Some(owner.id), Some(owner.group_id))
-            .map_err(|e| ClusterError::io("change the owner of", &path, e))?;
+        match lchown(&path, Some(owner.id), Some(owner.group_id)) {
+            // A running node has renamed its temporary file.
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
+            result => result.map_err(|e| ClusterError::io("change the owner of", &path, e))?,
+        }
     }
     let configs = topology.hosts.iter().map(|host| host.directories.config.clone());
     configs

@@ -9,6 +9,7 @@ use crate::upgrade::binary_version;
 use crate::{ClusterError, FirewallState, HostManager, firewall, plan};
 use batch_hash::sha256_hex;
 use std::collections::BTreeSet;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
@@ -214,13 +215,21 @@ fn copy_secrets(topology: &mut Topology, secrets_dir: &Path) -> Result<(Secrets,
     let _lock = lock_secrets_dir(secrets_dir)?;
     let memory = Path::new("/dev/shm");
     let copy = tempfile::tempdir_in(memory).map_err(|error| ClusterError::io("write", memory, error))?;
+    let target = copy.path().join("secrets");
+    let created = std::fs::DirBuilder::new().mode(0o700).create(&target);
+    created.map_err(|error| ClusterError::io("create", &target, error))?;
     let mut command = Command::new("cp");
-    command
-        .args(["-RLp", "--"])
-        .arg(secrets_dir.join("."))
-        .arg(copy.path().join("secrets"));
-    run_to_completion(&mut command, "cp", &[])?;
-    let (secrets, _) = Secrets::open_for(topology, &copy.path().join("secrets"), SystemTime::now())?;
+    command.args(["-RLp", "--"]);
+    let unreadable = |error: std::io::Error| ClusterError::io("read", secrets_dir, error);
+    for entry in std::fs::read_dir(secrets_dir).map_err(unreadable)? {
+        let entry = entry.map_err(unreadable)?;
+        // No rendered file needs the account keys, and this may be a link to the store that the nodes are writing.
+        if entry.file_name() != account_keys::DEFAULT_DIRECTORY {
+            command.arg(entry.path());
+        }
+    }
+    run_to_completion(command.arg(&target), "cp", &[])?;
+    let (secrets, _) = Secrets::open_for(topology, &target, SystemTime::now())?;
     Ok((secrets, copy))
 }
 

@@ -1,10 +1,10 @@
 //! The place that holds the seeds, and its implementation as a directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// The name of the default store, beside the key file and in a recovery bundle.
@@ -91,22 +91,36 @@ impl DirectoryStore {
         key_file.with_file_name(DEFAULT_DIRECTORY)
     }
 
-    /// The content of every object whose name has this prefix. A missing directory has none.
+    /// The content of every object whose name has this prefix. A missing directory has none. Another process may be
+    /// writing the store.
     ///
     /// # Errors
     /// If the directory cannot be read.
     pub fn objects(&self, prefix: &str) -> io::Result<BTreeMap<String, Vec<u8>>> {
-        let mut objects = BTreeMap::new();
+        loop {
+            let (names, mut objects) = (self.names(prefix)?, BTreeMap::new());
+            for name in &names {
+                objects.insert(name.clone(), read_current(&self.0.join(name))?);
+            }
+            // An object that was split meanwhile is useless without its halves.
+            if self.names(prefix)? == names {
+                return Ok(objects);
+            }
+        }
+    }
+
+    fn names(&self, prefix: &str) -> io::Result<BTreeSet<String>> {
+        let mut names = BTreeSet::new();
         if self.0.exists() {
             for entry in fs::read_dir(&self.0)? {
                 let name = entry?.file_name().to_string_lossy().into_owned();
-                // An interrupted write leaves a file with an extension.
+                // A file with an extension belongs to a write that is unfinished or was interrupted.
                 if name.starts_with(prefix) && !name.contains('.') {
-                    objects.insert(name.clone(), fs::read(self.0.join(name))?);
+                    names.insert(name);
                 }
             }
         }
-        Ok(objects)
+        Ok(names)
     }
 
     /// Copies the objects that another store lacks to it, and then destroys them here.
@@ -169,10 +183,21 @@ impl DirectoryStore {
     }
 }
 
+/// Reads a file again if it was replaced meanwhile, because a writer zeroes the file that it has replaced.
+fn read_current(path: &Path) -> io::Result<Vec<u8>> {
+    loop {
+        let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+        file.read_to_end(&mut bytes)?;
+        if file.metadata()?.ino() == fs::metadata(path)?.ino() {
+            return Ok(bytes);
+        }
+    }
+}
+
 /// Zeroes a removed file's blocks. A file that still has a hard link belongs to somebody's backup, and stays intact.
 fn overwrite_unlinked(mut file: File) -> io::Result<()> {
     let metadata = file.metadata()?;
-    if std::os::unix::fs::MetadataExt::nlink(&metadata) == 0 {
+    if metadata.nlink() == 0 {
         io::copy(&mut io::repeat(0).take(metadata.len()), &mut file)?;
         file.sync_all()?;
     }
@@ -199,5 +224,28 @@ impl KeyStore for DirectoryStore {
     fn purge(&self, name: &str) -> Result<(), String> {
         self.remove_leftovers(name)
             .map_err(|error| format!("{name}: {error}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_objects_are_whole_while_one_of_them_is_being_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = DirectoryStore::new(directory.path().into());
+        let content = vec![7_u8; 64 << 10];
+        store.write("object", &content).unwrap();
+        fs::write(directory.path().join("object.0123456789abcdef"), "interrupted").unwrap();
+        let expected = BTreeMap::from([("object".to_owned(), content.clone())]);
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| (0..10).try_for_each(|_| store.write("object", &content)));
+            while !writer.is_finished() {
+                assert!(store.objects("").unwrap() == expected);
+            }
+            writer.join().unwrap().unwrap();
+        });
+        assert!(store.objects("").unwrap() == expected);
     }
 }

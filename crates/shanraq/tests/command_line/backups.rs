@@ -1,10 +1,11 @@
 //! Tests restoring a ledger from its archive, to any point in time, after its machine is lost.
 
+use account_keys::DirectoryStore;
 use harness::binary::{CommandOutput, shanraq};
 use harness::node::Node;
 use serde_json::{Value, json};
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{DirBuilderExt as _, symlink};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -54,12 +55,13 @@ impl ArchiveFixture {
     /// Copies the key file of `data` and its default key store to where [`Self::restore`] looks for them.
     pub fn keep_keys(&self) {
         fs::copy(self.path("data/keys"), self.path("keys")).expect("the key file is copied");
-        if self.path("data/account-keys").exists() {
-            let mut copy = std::process::Command::new("cp");
-            harness::binary::run_checked(
-                copy.args(["-a", "data/account-keys", "."])
-                    .current_dir(self.path("")),
-            );
+        // The node may be running, and `objects` leaves out the files that it is still writing.
+        let objects = DirectoryStore::new(self.path("data/account-keys")).objects("");
+        let copy = self.path("account-keys");
+        for (name, bytes) in objects.expect("the key store is readable") {
+            let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&copy);
+            created.expect("the directory is created");
+            fs::write(copy.join(name), bytes).expect("the object is copied");
         }
     }
 

@@ -2,12 +2,12 @@
 
 use super::backups::ArchiveFixture;
 use super::damage::{is_in_folder, list_files};
-use harness::binary::{CommandOutput, run_checked, shanraq};
+use harness::binary::{CommandOutput, shanraq};
+use harness::files::copy_directory;
 use harness::node::Node;
 use harness::wait::eventually;
 use serde_json::{Value, json};
 use std::fs;
-use std::process::Command;
 
 const ERASE: &str = "privacy person erase --account 2 --reference R-1 --now --yes --json";
 
@@ -50,11 +50,7 @@ fn the_archive_and_the_recovery_key_give_every_name_but_an_erased_one() {
     let fixture = ArchiveFixture::new();
     let node = fixture.serve("data");
     fill(&fixture, &node);
-    run_checked(
-        Command::new("cp")
-            .args(["-a", "archive", "earlier"])
-            .current_dir(fixture.path("")),
-    );
+    copy_directory(&fixture.path("archive"), &fixture.path("earlier"));
     let before = key_copies(&fixture);
     assert_eq!(node.run_ok(ERASE).json()["status"], "destroyed");
     let after = key_copies(&fixture);

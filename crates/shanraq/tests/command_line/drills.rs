@@ -3,11 +3,11 @@
 use crate::command_line::backups::ArchiveFixture;
 use harness::binary::{CommandOutput, shanraq};
 use harness::environment::add_shards;
+use harness::files::copy_directory;
 use harness::node::Node;
 use harness::wait::wait_until;
 use serde_json::Value;
 use std::fs;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// Runs a `drill` subcommand manually.
@@ -30,18 +30,6 @@ fn metric(node: &Node, name: &str) -> f64 {
         .expect("the metric exists")
         .parse()
         .expect("the number parses")
-}
-
-fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("the directory is created");
-    for entry in fs::read_dir(from).expect("the directory is readable") {
-        let path = entry.expect("the entry is readable").path();
-        let to = to.join(path.file_name().expect("the path has a file name"));
-        match path.is_dir() {
-            true => copy_directory(&path, &to),
-            false => drop(fs::copy(&path, &to).expect("the file is copied")),
-        }
-    }
 }
 
 #[test]

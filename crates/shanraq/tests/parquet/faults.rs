@@ -2,14 +2,13 @@
 
 use super::{count_rows, open, open_accounts, send, start, transfer, wait_for_rows};
 use bytes::Bytes;
-use harness::binary::run_checked;
 use harness::environment::{Control, Environment, Layout, add_shards};
+use harness::files::copy_directory;
 use node::{Node, NodeOptions};
 use parquet_export::{Dataset, ExportError, Exporter, Objects, ShardManifest, exported_shards};
 use std::cell::Cell;
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 
 /// Three timelines of one ledger, opened in this process.
 struct Timelines {
@@ -40,7 +39,7 @@ impl Timelines {
         }
         open_accounts(&admin, 1, &[3, far + 3]);
         wait_for_rows(&history, [5, 7]);
-        copy(&environment.path("history"), &environment.path("before"));
+        copy_directory(&environment.path("history"), &environment.path("before"));
 
         environment.restore(&format!("--after-transfer {}", far + 12));
         fs::rename(environment.path("abandoned"), environment.path("lost")).unwrap();
@@ -75,14 +74,10 @@ impl Timelines {
         let _ = fs::remove_dir_all(&directory);
         match is_empty {
             true => fs::create_dir(&directory).unwrap(),
-            false => copy(&self.environment.path("before"), &directory),
+            false => copy_directory(&self.environment.path("before"), &directory),
         }
         (open(&directory), directory)
     }
-}
-
-fn copy(from: &Path, to: &Path) {
-    run_checked(Command::new("cp").arg("-r").args([from, to]));
 }
 
 fn exporters(shards: &[Node], records_per_file: u64, is_writer: bool) -> Vec<Exporter> {

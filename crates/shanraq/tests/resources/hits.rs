@@ -2,7 +2,8 @@
 
 use super::{memory_setting, take_peak_mib};
 use harness::client::Client;
-use harness::environment::{Environment, Layout};
+use harness::environment::{Control, Environment, Layout};
+use harness::wait::wait_for;
 use serde_json::{Value, json};
 use std::ops::Range;
 use wire::v1::ledger_client::LedgerClient;
@@ -22,7 +23,13 @@ fn metadata() -> Value {
 }
 
 fn start() -> Environment {
-    let environment = Environment::start_with(Layout::Node, &[], |_| memory_setting(LIMIT_MIB));
+    with_list_and_accounts(Environment::start_with(Layout::Node, &[], |_| {
+        memory_setting(LIMIT_MIB)
+    }))
+}
+
+/// The accounts are on the last shard.
+fn with_list_and_accounts(environment: Environment) -> Environment {
     let list = format!(
         "name\n{}",
         String::from_iter((0..NAMES).map(|it| name(it) + "\n"))
@@ -32,14 +39,21 @@ fn start() -> Environment {
         .try_request("POST", "/v1/screening/lists", "content-type: text/csv", &list)
         .unwrap();
     assert_eq!(status, 200);
-    let accounts = [1, 2].map(|id| json!({ "id": id, "ledger": 1, "code": 1 }));
-    client.post("/v1/accounts", &json!({ "accounts": accounts }).to_string());
+    let account = |id| json!({ "id": environment.id_on_last_shard(id).to_string(), "ledger": 1, "code": 1 });
+    let accounts = [1, 2].map(account);
+    client.call("POST", "/v1/accounts", &json!({ "accounts": accounts }));
     environment
 }
 
 /// Each amount gets cases of its own.
 fn pay(client: &Client, ids: Range<u64>, metadata: &Value) -> (u16, Value) {
-    let transfer = |id| json!({ "id": id, "debit_account_id": 1, "credit_account_id": 2, "amount": id, "ledger": 1, "code": 1, "metadata": metadata });
+    pay_on_shard(client, 0, ids, metadata)
+}
+
+/// `base` is the id that is 0 within the shard.
+fn pay_on_shard(client: &Client, base: u128, ids: Range<u64>, metadata: &Value) -> (u16, Value) {
+    let id = |number: u64| (base + u128::from(number)).to_string();
+    let transfer = |number: u64| json!({ "id": id(number), "debit_account_id": id(1), "credit_account_id": id(2), "amount": number, "ledger": 1, "code": 1, "metadata": metadata });
     let body = json!({ "transfers": Value::from_iter(ids.map(transfer)) });
     client
         .try_request("POST", "/v1/transfers", "request-timeout: 60", &body.to_string())
@@ -118,4 +132,56 @@ fn hits_beyond_the_memory_for_cases_wait_on_disk_and_survive_a_restart() {
     );
     check_cases();
     assert!(take_peak_mib(client) <= LIMIT_MIB);
+}
+
+/// Every new case goes to disk once the evidence of the open ones exceeds a few MiB, which 20 payments reach.
+/// The hits of four payments fit into one command, so their cases appear together.
+fn fill_the_memory_for_cases(environment: &Environment) {
+    let (client, base) = (&environment.admin, environment.id_on_last_shard(0));
+    for first in [1, 5, 9, 13, 17] {
+        let (status, response) = wait_for("the payments are screened", || {
+            Some(pay_on_shard(client, base, first..first + 4, &metadata()))
+                .filter(|(status, _)| *status != 503)
+        });
+        assert_eq!(
+            (status, &response["results"][0]["refused_by"]),
+            (200, &json!("compliance")),
+            "{response}"
+        );
+    }
+}
+
+/// Waits for the cases of the last payment, which an added shard reports later. Returns how many cases are on disk, and the
+/// summary of the newest, whose name comes from its evidence.
+fn cases_on_disk(environment: &Environment) -> (u64, Value) {
+    let get = |path: &str| environment.admin.call("GET", path, &Value::Null);
+    let last_payment = json!([environment.id_on_last_shard(20).to_string()]);
+    let newest = wait_for("the last payment has its cases", || {
+        let newest = get("/v1/compliance/cases?limit=1")["cases"][0].clone();
+        let case = get(&format!("/v1/compliance/cases/{}", newest["id"].as_str()?));
+        (case["observations"][0]["transfer_ids"] == last_payment).then_some(newest)
+    });
+    assert_eq!(newest["status"], "open");
+    assert!((0..NAMES).any(|it| newest["name"] == name(it)), "{newest}");
+    let count = get("/v1/aml/rules")["cases_on_disk"].as_u64().unwrap();
+    assert!(count > 0);
+    (count, newest)
+}
+
+#[test]
+fn open_cases_on_disk_survive_a_restore_from_the_archive() {
+    let mut environment = with_list_and_accounts(Environment::start(Layout::Node, &[Control::Archive]));
+    fill_the_memory_for_cases(&environment);
+    let before = cases_on_disk(&environment);
+    environment.restore("");
+    assert_eq!(cases_on_disk(&environment), before);
+}
+
+#[test]
+fn hits_on_an_added_shard_wait_on_disk_and_survive_a_restart() {
+    let mut environment = with_list_and_accounts(Environment::start(Layout::Shards(2), &[]));
+    fill_the_memory_for_cases(&environment);
+    let before = cases_on_disk(&environment);
+    environment.kill_and_restart();
+    assert_eq!(cases_on_disk(&environment), before);
 }

@@ -234,8 +234,9 @@ fn control_refusal(refused: &NewTransfer) -> String {
     }
 }
 
-/// Builds a marker for a failed id: a zero-amount hold and its void. Under rules version 1 the ledger does
-/// not record why an id failed, so the marker distinguishes this failure from one left by release `790cf8f`.
+/// Builds a marker for a failed id: a zero-amount hold and its void. Without one, the next import takes a failure of unknown
+/// reason for a rejection by release `790cf8f`, and does not pay. The ledger records the reason, but hides it from a caller
+/// whom policies restrict when its bounded search of the journal misses the attempt.
 fn failure_marker(prefix: IdPrefix, failed: &Transfer) -> [NewTransfer; 2] {
     let id = failure_marker_id(prefix, failed.id);
     let hold = Transfer {

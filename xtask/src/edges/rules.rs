@@ -30,7 +30,7 @@ pub(super) const BANS: &[Ban] = &[
     Ban {
         reason: "a pure crate does no I/O, reads no clock and draws no randomness",
         packages: &["access-state", "aml", "autoscale", "card-numbers", "controls-report", "controls-state",
-            "incidents", "ledger", "records", "regions", "screening", "shards", "spill", "state"],
+            "incidents", "ledger", "payment-rules", "records", "regions", "screening", "shards", "spill", "state"],
         forbidden: &["tokio", "rand", "rustix", "tracing", "aws-lc-rs", "getrandom", "libc", "axum", "tonic", "metrics", "toml-file"],
     },
     Ban {

@@ -16,6 +16,7 @@ const MONEY_CODE: &[&str] = &[
     "crates/engine/shards/src",
     "crates/engine/state/src",
     "crates/banking/payment-model/src",
+    "crates/banking/payment-rules/src",
     "crates/banking/payment-view/src",
     "crates/banking/payments/src",
     "crates/banking/reconciliation/src",

@@ -4,6 +4,9 @@ use crate::action::LOOKUP_TRANSFERS;
 use crate::writes::idempotency::KeyScope;
 use crate::{AuthError, PaymentText, Portion, Request, RequestKey, Write, Writes};
 use ledger::{Transfer, TransferId};
+use node::{SubmitError, TransferRecord};
+use payment_rules::{HoldChange, IdUsage, OwnId, Refusal};
+use records::RefundRefusal;
 
 /// A request for a capture, a void, an adjustment, a refund or a reversal.
 #[derive(Debug)]
@@ -27,6 +30,24 @@ impl FollowUp {
     }
 }
 
+impl From<Refusal> for AuthError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::Invalid { pointer, detail } => Self::Invalid { pointer, detail },
+            Refusal::NotRefundable => SubmitError::RefundRefused(RefundRefusal::NotRefundable).into(),
+        }
+    }
+}
+
+impl From<&HoldChange> for KeyScope {
+    fn from(change: &HoldChange) -> Self {
+        match change {
+            HoldChange::Capture { .. } | HoldChange::Void => Self::CaptureOrVoid,
+            HoldChange::Adjust { .. } => Self::Adjust,
+        }
+    }
+}
+
 /// The same caller's request to look up transfers.
 pub(crate) fn as_lookup(request: Request<'_>) -> Request<'_> {
     Request {
@@ -46,6 +67,26 @@ impl Writes {
         self.reads
             .without_renewals(request.deadline, legs.iter().map(|leg| leg.transfer).collect())
             .await
+    }
+
+    /// What the ledger has under the ids that a request can use. It has not passed the read filter.
+    pub(crate) async fn own_ids(
+        &self,
+        request: Request<'_>,
+        ids: &[TransferId],
+    ) -> Result<Vec<OwnId>, AuthError> {
+        let records = self.transfer_records(request.deadline, ids).await?;
+        let own = ids.iter().zip(records).map(|(id, record)| OwnId {
+            id: *id,
+            usage: match record {
+                TransferRecord::Unused => IdUsage::Unused,
+                TransferRecord::Scheduled(transfer) | TransferRecord::Applied(transfer, _) => {
+                    IdUsage::Stored(transfer)
+                }
+                TransferRecord::Failed { reason, .. } => IdUsage::Failed(reason),
+            },
+        });
+        Ok(own.collect())
     }
 
     /// Transfers that describe only what a request says, for the markers of its idempotency key. They are never booked.

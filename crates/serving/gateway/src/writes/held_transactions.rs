@@ -1,8 +1,6 @@
-//! Captures, voids and adjusts held payments. Each request books one linked chain, which [`HoldPlan`] builds.
+//! Captures, voids and adjusts held payments. Each request books one linked chain, which [`payment_rules::plan`] builds.
 
-use crate::reads::hold_history::HoldHistory;
 use crate::writes::follow_up::as_lookup;
-use crate::writes::hold_plan::{HoldChain, HoldPlan};
 use crate::{
     AuthError, Filtered, FollowUp, HoldChange, HoldState, Payments, Portion, Request, RequestKey,
     TransactionResult, TransferResults, Write, Writes,
@@ -11,7 +9,8 @@ use boxed_async::boxed;
 use ledger::{
     Balances, CreateTransferResult, TimestampNs, TransactionOutcome, Transfer, TransferId, TransferReply,
 };
-use node::{SubmitError, TransferRecord};
+use node::SubmitError;
+use payment_rules::{Chain, Leg, OwnId};
 
 /// A request to change the holds of a payment.
 struct HoldRequest<'a> {
@@ -26,17 +25,20 @@ struct HoldRequest<'a> {
 }
 
 impl HoldRequest<'_> {
-    fn chain(&self, legs: &[HoldHistory], earlier: &[Transfer]) -> Result<HoldChain, AuthError> {
-        let Self { change, now, .. } = *self;
-        HoldPlan {
-            change,
-            legs,
-            ids: &self.ids,
-            earlier,
-            now,
-        }
-        .chain()
+    fn chain(&self, legs: &[Leg], ids: &[OwnId], proposed: &[Transfer]) -> Result<Chain, AuthError> {
+        let request = payment_rules::HoldRequest {
+            change: self.change,
+            ids,
+            proposed,
+        };
+        Ok(payment_rules::plan(legs, request, self.now)?)
     }
+}
+
+/// A chain to submit, and what it was planned from.
+struct Attempt {
+    chain: Chain,
+    own: Vec<OwnId>,
 }
 
 impl Writes {
@@ -95,12 +97,8 @@ impl Writes {
         change: &HoldChange,
         follow_up: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
-        let id_count = match change.is_final() {
-            true => legs.len(),
-            false => 2 * legs.len(),
-        };
         let ids = (0..)
-            .take(id_count)
+            .take(change.id_count(legs.len()))
             .map(|index| TransferId(self.leg_id(follow_up.id, index)));
         let asked = HoldRequest {
             request,
@@ -111,21 +109,15 @@ impl Writes {
             now: self.node.now(),
         };
         let key = self.key_of_hold_request(&asked)?;
-        let (mut chain, mut own) = self.plan_hold_request(&asked).await?;
+        let mut attempt = self.plan_hold_request(&asked).await?;
         loop {
-            if let Some(refusal) = self.earlier_refusal(&asked, &chain, &own).await {
+            if let Some(refusal) = self.earlier_refusal(&asked, &attempt).await {
                 return Ok(refusal);
             }
-            self.authorize_new_totals(request, &chain.new_totals).await?;
-            let mut events = self.build_hold_chain(&asked, &chain)?;
-            if own[0] == TransferRecord::Unused {
-                // Another attempt may have built a longer chain, and used up an id that this one lacks.
-                let records = asked.ids.iter().zip(&own).enumerate();
-                let premises = records.filter(|(index, (_, record))| {
-                    (*index == 0 || *index >= chain.transfers.len()) && **record == TransferRecord::Unused
-                });
-                events.unused_ids.extend(premises.map(|(_, (id, _))| *id));
-            }
+            self.authorize_new_totals(request, &attempt.chain.new_totals)
+                .await?;
+            let mut events = self.build_hold_chain(&asked, &attempt.chain)?;
+            events.unused_ids.extend(attempt.chain.premises(&attempt.own));
             let result = match Box::pin(self.create_chain(request, events, key.as_ref(), false)).await {
                 Err(AuthError::Submit(SubmitError::PreconditionFailed)) => None,
                 Ok(result) if matches!(result.outcome, TransactionOutcome::Refused { .. }) => Some(result),
@@ -133,37 +125,17 @@ impl Writes {
             };
             // Another request may have changed the holds since they were read.
             match (self.plan_hold_request(&asked).await, result) {
-                (Ok((current, _)), Some(refusal)) if current == chain => return Ok(refusal),
+                (Ok(current), Some(refusal)) if current.chain == attempt.chain => return Ok(refusal),
                 (Err(AuthError::Invalid { .. }), Some(refusal)) => return Ok(refusal),
                 (Err(_), Some(_)) => return Err(AuthError::ResponseLost),
-                (planned, _) => (chain, own) = planned?,
+                (planned, _) => attempt = planned?,
             }
         }
     }
 
-    /// The result of an earlier attempt that has used up one of the ids. A shorter chain would escape that id, and an increase
-    /// would be proposed again.
-    async fn earlier_refusal(
-        &self,
-        asked: &HoldRequest<'_>,
-        chain: &HoldChain,
-        own: &[TransferRecord],
-    ) -> Option<TransactionResult> {
-        let skipped = if chain.new_totals.is_empty() {
-            chain.transfers.len()
-        } else {
-            0
-        };
-        let mut records = asked
-            .ids
-            .iter()
-            .zip(own)
-            .skip(skipped)
-            .filter(|_| own[0].transfer().is_none());
-        let (id, reason) = records.find_map(|(id, record)| match record {
-            TransferRecord::Failed { reason, .. } => Some((*id, *reason)),
-            _ => None,
-        })?;
+    /// The result of an earlier attempt that has used up one of the ids, if the chain must not be submitted.
+    async fn earlier_refusal(&self, asked: &HoldRequest<'_>, attempt: &Attempt) -> Option<TransactionResult> {
+        let (id, reason) = attempt.chain.earlier_failure(&attempt.own)?;
         let result = CreateTransferResult::IdAlreadyFailed;
         let reply = TransferReply {
             result,
@@ -177,28 +149,28 @@ impl Writes {
             .add_refusing_controls(asked.request.deadline, &[id], &mut results)
             .await;
         Some(TransactionResult {
-            transfers: chain.transfers[..1].to_vec(),
+            transfers: attempt.chain.transfers[..1].to_vec(),
             outcome: TransactionOutcome::Refused { index: 0, result },
             results: Filtered(results),
         })
     }
 
-    /// The chain to submit, and the records of the request's ids. A repeat gets the chain of its first attempt.
-    async fn plan_hold_request(
-        &self,
-        asked: &HoldRequest<'_>,
-    ) -> Result<(HoldChain, Vec<TransferRecord>), AuthError> {
+    /// A repeat gets the chain of its first attempt.
+    async fn plan_hold_request(&self, asked: &HoldRequest<'_>) -> Result<Attempt, AuthError> {
         let deadline = asked.request.deadline;
-        // In this order, the histories include whatever the records show.
-        let own = self.transfer_records(deadline, &asked.ids).await?;
-        let mut legs = self.reads.hold_histories(deadline, &asked.legs).await?;
-        let mut earlier = Vec::from_iter(own.iter().map_while(|it| it.transfer().copied()));
-        match earlier.first() {
-            Some(first) => legs.iter_mut().for_each(|it| it.rewind_to_before(first)),
-            None if asked.change.is_final() => {}
-            None => earlier = self.transfers_proposed_earlier(asked),
-        }
-        Ok((asked.chain(&legs, &earlier)?, own))
+        // In this order, the legs include whatever the ids show.
+        let own = self.own_ids(asked.request, &asked.ids).await?;
+        let booked_at = payment_rules::booked_at(&own);
+        let legs = match booked_at {
+            Some(time) => self.reads.legs_before(deadline, &asked.legs, time).await?,
+            None => self.reads.current_legs(deadline, &asked.legs).await?,
+        };
+        let proposed = match booked_at.is_some() || asked.change.is_final() {
+            true => Vec::new(),
+            false => self.transfers_proposed_earlier(asked),
+        };
+        let chain = asked.chain(&legs, &own, &proposed)?;
+        Ok(Attempt { chain, own })
     }
 
     /// What the caller has already proposed under this id. A retry must be the same request, although time has passed.
@@ -213,7 +185,7 @@ impl Writes {
         found.map(|it| it.stored_transfers().to_vec()).unwrap_or_default()
     }
 
-    fn build_hold_chain(&self, asked: &HoldRequest<'_>, chain: &HoldChain) -> Result<Payments, AuthError> {
+    fn build_hold_chain(&self, asked: &HoldRequest<'_>, chain: &Chain) -> Result<Payments, AuthError> {
         let FollowUp { id, text, .. } = asked.follow_up;
         let mut events = self.build_transaction(Some(*id), chain.transfers.clone(), text)?;
         for (index, mark) in &chain.renewals {
@@ -230,12 +202,17 @@ impl Writes {
             HoldChange::Adjust { timeout, .. } => (u64::from(timeout.is_some()), *timeout),
             change => (u64::from(change.is_final()), None),
         };
-        let Some(mut key) = asked.follow_up.key(asked.request, asked.change.key_scope()) else {
+        let Some(mut key) = asked.follow_up.key(asked.request, asked.change.into()) else {
             return Ok(None);
         };
         // Earlier releases marked a capture or a void by its chain, for holds that nothing else had touched.
-        let untouched = Vec::from_iter(asked.legs.iter().copied().map(HoldHistory::untouched));
-        let marked = match asked.change.is_final().then(|| asked.chain(&untouched, &[])) {
+        let untouched = Vec::from_iter(asked.legs.iter().copied().map(Leg::new));
+        let unused = Vec::from_iter(asked.ids.iter().copied().map(OwnId::unused));
+        let marked = match asked
+            .change
+            .is_final()
+            .then(|| asked.chain(&untouched, &unused, &[]))
+        {
             Some(Ok(chain)) => Box::new(Write::Transfers(self.build_hold_chain(asked, &chain)?)),
             _ => {
                 let portion = asked.change.portion().unwrap_or(&Portion::All);
@@ -282,7 +259,7 @@ impl Writes {
                 .hold_histories(request.deadline, std::slice::from_ref(hold))
                 .await?
                 .remove(0);
-            let Some(last) = &history.latest().resolution else {
+            let Some(last) = history.resolutions.last().filter(|_| !history.leg.is_open()) else {
                 return Ok(Some(HoldState::Open));
             };
             let outcome = history.posts().next().unwrap_or(last).clone();

@@ -4,7 +4,6 @@
 //! uses up an id, so each number has several.
 
 use crate::action::{CREATE_TRANSACTION, LOOKUP_TRANSFERS};
-use crate::writes::transactions::posting_totals;
 use crate::{AuthError, PaymentText, Payments, Request, Writes};
 use boxed_async::boxed;
 use controls_state::accounting_dates::DATE_MARKER;
@@ -13,6 +12,7 @@ use ledger::{
     ActorId, Code, CreateTransferResult, Posting, TransactionHead, Transfer, TransferFlags, TransferId,
 };
 use node::TransferRecord;
+use payment_rules::posting_totals;
 use std::collections::HashMap;
 
 const ATTEMPTS_MAX: u32 = 8;

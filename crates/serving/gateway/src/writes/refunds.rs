@@ -4,51 +4,17 @@
 
 use crate::writes::follow_up::as_lookup;
 use crate::writes::idempotency::KeyScope;
-use crate::writes::portions::Share;
-use crate::writes::refund_plan::{RefundHistory, RefundPlan};
-use crate::{AuthError, FollowUp, Portion, Request, TransactionResult, TransferResults, Write, Writes};
+use crate::{AuthError, FollowUp, Portion, Request, TransactionResult, Write, Writes};
 use boxed_async::boxed;
-use controls_state::accounting_dates::is_closing_entry;
-use ledger::{
-    Amount, CreateTransferResult, TimestampNs, TransactionOutcome, Transfer, TransferFlags, TransferId,
-};
-use node::{SubmitError, TransferRecord};
-use records::{Records, RefundRefusal};
-use std::collections::{HashMap, HashSet};
+use ledger::{Amount, TransactionOutcome, Transfer, TransferId};
+use node::{SubmitError, TransferRecord, TransferView};
+use payment_rules::{Originals, OwnId, Post, PostedLeg, RefundPlan, Refusal, refund_outcome, spare_ids};
+use records::Records;
+use std::collections::HashSet;
+use std::sync::Arc;
 
 fn not_refundable() -> AuthError {
-    SubmitError::RefundRefused(RefundRefusal::NotRefundable).into()
-}
-
-/// What the legs of a payment have posted. A hold stands for its posts, or for itself while it has none.
-#[derive(Default)]
-struct Originals {
-    transfers: Vec<Transfer>,
-    /// For each transfer, the hold with which its leg began, or 0.
-    first_holds: Vec<TransferId>,
-    /// See [`RefundPlan::captured_at`].
-    captured_at: Vec<TimestampNs>,
-    /// Whether any hold is open or was renewed, so that another attempt can find other posts.
-    is_captured_in_parts: bool,
-    has_open_hold: bool,
-}
-
-impl Originals {
-    fn into_plan(
-        self,
-        transaction: Option<u128>,
-        ids: Vec<TransferId>,
-        shares: Option<Vec<Share>>,
-    ) -> RefundPlan {
-        RefundPlan {
-            transaction,
-            originals: self.transfers,
-            captured_at: self.captured_at,
-            ids,
-            shares,
-            stored_date: None,
-        }
-    }
+    Refusal::NotRefundable.into()
 }
 
 /// What a request for a refund says.
@@ -56,8 +22,20 @@ struct RefundRequest<'a> {
     follow_up: &'a FollowUp,
     first_leg: TransferId,
     portion: &'a Portion,
-    is_captured_in_parts: bool,
-    has_open_hold: bool,
+}
+
+/// What the ledger holds about a plan.
+struct RefundHistory {
+    /// The refunds of the originals.
+    records: Arc<Records>,
+    own: Vec<OwnId>,
+}
+
+fn as_post(view: &TransferView) -> Post {
+    Post {
+        transfer: view.row.transfer,
+        capture_id: view.transaction_id.unwrap_or(view.row.transfer.id.0),
+    }
 }
 
 impl Writes {
@@ -81,7 +59,7 @@ impl Writes {
             None => return Err(not_refundable()),
         };
         let portion = amount.map_or(Portion::All, Portion::Total);
-        let mut originals = self.originals(lookup, &[original]).await?;
+        let originals = self.originals(lookup, &[original]).await?;
         if originals.transfers.len() > 1 {
             // The first attempt may have found only the first post.
             let own = self
@@ -92,27 +70,14 @@ impl Writes {
                     .refund_originals(request, original.id, originals, &portion, refund)
                     .await;
             }
-            originals.transfers.truncate(1);
         }
         let asked = RefundRequest {
             follow_up: refund,
             first_leg: original.id,
             portion: &portion,
-            is_captured_in_parts: originals.is_captured_in_parts,
-            has_open_hold: originals.has_open_hold,
         };
-        let shares = amount.map(|Amount(amount)| {
-            vec![Share {
-                positions: vec![0],
-                amount,
-            }]
-        });
-        self.book_refunds(
-            request,
-            originals.into_plan(None, vec![TransferId(refund.id)], shares),
-            asked,
-        )
-        .await
+        let plan = RefundPlan::of_transfer(originals, amount, TransferId(refund.id));
+        self.book_refunds(request, plan, asked).await
     }
 
     /// Atomically refunds a portion of a transaction. The refunds form a transaction. For a held transaction, it refunds
@@ -189,13 +154,6 @@ impl Writes {
     async fn originals(&self, lookup: Request<'_>, legs: &[Transfer]) -> Result<Originals, AuthError> {
         let histories = self.reads.hold_histories(lookup.deadline, legs).await?;
         let posts = Vec::from_iter(histories.iter().flat_map(|it| it.posts()).cloned());
-        let mut capture_times = HashMap::new();
-        let capture_of = |post: &node::TransferView| post.transaction_id.unwrap_or(post.row.transfer.id.0);
-        for post in &posts {
-            let at = post.row.transfer.timestamp;
-            let first = capture_times.entry(capture_of(post)).or_insert(at);
-            *first = at.min(*first);
-        }
         let visible = self
             .reads
             .filter_rows(lookup.deadline, &self.reads.read_filter(lookup, None)?, posts)
@@ -203,30 +161,11 @@ impl Writes {
         if visible.iter().any(Option::is_none) {
             return Err(not_refundable());
         }
-        let (mut originals, mut seen) = (Originals::default(), HashSet::new());
-        for history in &histories {
-            let leg = *history.first();
-            let is_hold = leg.flags.contains(TransferFlags::PENDING);
-            let mut posted = Vec::from_iter(
-                history
-                    .posts()
-                    .map(|it| (it.row.transfer, capture_times[&capture_of(it)])),
-            );
-            if posted.is_empty() {
-                posted.push((leg, TimestampNs(0)));
-            }
-            originals.has_open_hold |= is_hold && history.is_open();
-            originals.is_captured_in_parts |= is_hold && (history.is_open() || history.0.len() > 1);
-            // A chain can contain both a hold and its post.
-            for (transfer, captured_at) in posted.into_iter().filter(|(it, _)| seen.insert(it.id)) {
-                originals.transfers.push(transfer);
-                originals
-                    .first_holds
-                    .push(if is_hold { leg.id } else { leg.pending_id });
-                originals.captured_at.push(captured_at);
-            }
-        }
-        Ok(originals)
+        let posted = histories.iter().map(|history| PostedLeg {
+            leg: history.leg,
+            posts: history.posts().map(as_post).collect(),
+        });
+        Ok(Originals::of(&Vec::from_iter(posted)))
     }
 
     async fn refund_legs(
@@ -250,27 +189,15 @@ impl Writes {
         portion: &Portion,
         follow_up: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
-        let shares = portion.shares(&originals.transfers, &originals.first_holds)?;
-        if !originals.transfers.iter().any(records::is_refundable) {
-            return Err(not_refundable());
-        }
-        let indexes = (0..).take(originals.transfers.len());
-        let ids = indexes
-            .map(|index| TransferId(self.leg_id(follow_up.id, index)))
-            .collect();
+        let plan = RefundPlan::of_transaction(originals, portion, follow_up.id, |index| {
+            TransferId(self.leg_id(follow_up.id, index))
+        })?;
         let asked = RefundRequest {
             follow_up,
             first_leg,
             portion,
-            is_captured_in_parts: originals.is_captured_in_parts,
-            has_open_hold: originals.has_open_hold,
         };
-        Box::pin(self.book_refunds(
-            request,
-            originals.into_plan(Some(follow_up.id), ids, shares),
-            asked,
-        ))
-        .await
+        Box::pin(self.book_refunds(request, plan, asked)).await
     }
 
     async fn book_refunds(
@@ -280,26 +207,20 @@ impl Writes {
         asked: RefundRequest<'_>,
     ) -> Result<TransactionResult, AuthError> {
         let follow_up = asked.follow_up;
-        if follow_up.accounting_date.is_none() && plan.originals.iter().any(is_closing_entry) {
-            return Err(AuthError::invalid_field(
-                "/accounting_date",
-                "is needed, because only a dated reversal can undo a closing entry",
-            ));
-        }
         if let Some(date) = follow_up.accounting_date {
-            let last_posted = plan.originals.iter().rfind(|it| records::is_refundable(it));
-            let original = last_posted.unwrap_or(&plan.originals[0]);
-            Box::pin(self.require_not_before(request, date, original, plan.ids[0])).await?;
+            Box::pin(self.require_not_before(request, date, plan.last_posted(), plan.ids[0])).await?;
             plan.stored_date = Some(Box::pin(self.stored_date(request, date, plan.ids[0])).await?);
+        } else {
+            plan.check_undated()?;
         }
         let mut key = follow_up.key(request, KeyScope::Refund);
         // Once the last hold is settled, a payment no longer shows that the first attempt found one open.
         let mut fingerprint = None;
-        if key.is_some() && plan.originals.iter().any(|it| it.pending_id.0 != 0) {
+        if key.is_some() && plan.originals.transfers.iter().any(|it| it.pending_id.0 != 0) {
             let options = (0, plan.stored_date.unwrap_or(0));
             fingerprint = Some(self.fingerprint(follow_up, asked.first_leg, asked.portion, options)?);
         }
-        if let Some(key) = key.as_mut().filter(|_| asked.is_captured_in_parts) {
+        if let Some(key) = key.as_mut().filter(|_| plan.originals.is_captured_in_parts) {
             key.marked_request = fingerprint.take();
         } else if let Some(key) = key.as_mut().filter(|_| plan.depends_on_history()) {
             let requested = self.build_transaction(plan.transaction, plan.as_requested(), &follow_up.text)?;
@@ -307,12 +228,10 @@ impl Writes {
         }
         loop {
             let history = self.refund_history(request, &plan).await?;
-            let transfers = plan.transfers(&history);
+            let transfers = plan.transfers(&history.records, &history.own);
             let mut events = self.build_transaction(plan.transaction, transfers.clone(), &follow_up.text)?;
-            if matches!(history.own[0], TransferRecord::Unused) {
-                let spare = plan.ids.iter().zip(&history.own).skip(transfers.len());
-                let spare = spare.filter(|(_, it)| matches!(it, TransferRecord::Unused));
-                events.unused_ids.extend(spare.map(|(id, _)| *id));
+            if history.own[0].is_unused() {
+                events.unused_ids.extend(spare_ids(&history.own, transfers.len()));
                 events
                     .unused_ids
                     .extend(self.id_of_other_route(request, &plan).await?);
@@ -329,16 +248,18 @@ impl Writes {
             let history = self.refund_history(request, &plan).await;
             let history = history.map_err(|_| AuthError::ResponseLost)?;
             // Another refund, or another attempt at this one, was booked after the remainder was read.
-            let is_outdated = plan.depends_on_history() && plan.transfers(&history) != transfers;
+            let is_outdated =
+                plan.depends_on_history() && plan.transfers(&history.records, &history.own) != transfers;
             let result = match result {
                 Err(AuthError::Submit(SubmitError::RefundRefused(_))) if is_outdated => continue,
                 // The other reasons are final, but a further capture can still make this refund fit.
-                Err(AuthError::Submit(SubmitError::RefundRefused(_))) if asked.has_open_hold => {
+                Err(AuthError::Submit(SubmitError::RefundRefused(_))) if plan.originals.has_open_hold => {
                     return Err(not_refundable());
                 }
                 result => result?,
             };
-            let outcome = refund_outcome(&history.records, &transfers, &result.results);
+            let codes = Vec::from_iter(result.results.replies.iter().map(|reply| reply.result));
+            let outcome = refund_outcome(&history.records, &transfers, &codes);
             if is_outdated && matches!(outcome, TransactionOutcome::Refused { .. }) {
                 continue;
             }
@@ -351,10 +272,10 @@ impl Writes {
         request: Request<'_>,
         plan: &RefundPlan,
     ) -> Result<RefundHistory, AuthError> {
-        let own = self.transfer_records(request.deadline, &plan.ids).await?;
+        let own = self.own_ids(request, &plan.ids).await?;
         let read = self
             .node
-            .refund_records(plan.originals.iter().map(|it| it.id).collect());
+            .refund_records(plan.originals.transfers.iter().map(|it| it.id).collect());
         let records = self.await_read(request.deadline, read).await?;
         Ok(RefundHistory { records, own })
     }
@@ -392,44 +313,5 @@ impl Writes {
             }
             _ => Ok(None),
         }
-    }
-}
-
-/// The ledger does not know which transfers are refunds, so a repeat must also be in the records.
-fn refund_outcome(
-    records: &Records,
-    transfers: &[Transfer],
-    results: &TransferResults,
-) -> TransactionOutcome {
-    let codes: Vec<_> = results.replies.iter().map(|reply| reply.result).collect();
-    if codes[0] != CreateTransferResult::Exists {
-        let is_cause = |code: &_| {
-            ![
-                CreateTransferResult::Created,
-                CreateTransferResult::LinkedEventFailed,
-            ]
-            .contains(code)
-        };
-        return match codes.iter().position(is_cause).map(|index| (index, codes[index])) {
-            None => TransactionOutcome::Committed,
-            Some((index, CreateTransferResult::Exists)) => different_transfer(index),
-            Some((index, result)) => TransactionOutcome::Refused { index, result },
-        };
-    }
-    let is_recorded = |refund: &Transfer| {
-        records.refund_amount(TransferId(refund.user_data_128), refund.id) == Some(refund.amount)
-    };
-    let mut replies = transfers.iter().zip(codes);
-    match replies.position(|(refund, code)| code != CreateTransferResult::Exists || !is_recorded(refund)) {
-        Some(index) => different_transfer(index),
-        None => TransactionOutcome::AlreadyCommitted,
-    }
-}
-
-/// The id belongs to a transfer that is not this refund.
-fn different_transfer(index: usize) -> TransactionOutcome {
-    TransactionOutcome::Refused {
-        index,
-        result: CreateTransferResult::ExistsWithDifferentFlags,
     }
 }

@@ -6,11 +6,8 @@
 use crate::action::CREATE_TRANSACTION;
 use crate::{AuthError, Filtered, PaymentText, Preview, Request, RequestKey, TransactionResult, Writes};
 use boxed_async::boxed;
-use ledger::{
-    AccountId, Amount, LedgerId, Side, TimestampNs, TransactionOutcome, Transfer, TransferFlags, TransferId,
-};
+use ledger::{TransactionOutcome, Transfer, TransferId};
 use node::{SubmitError, TransferRecord};
-use std::collections::HashMap;
 
 impl Writes {
     /// Books or holds the linked transfers of the transaction `id`.
@@ -89,23 +86,12 @@ impl Writes {
             .take(2 * legs.len())
             .map(|index| TransferId(self.leg_id(id, index)))
             .collect();
-        let mut stored = Vec::new();
-        for record in self.transfer_records(request.deadline, &ids).await? {
-            let TransferRecord::Applied(mut leg, _) = record else {
-                break;
-            };
-            leg.timestamp = TimestampNs(0);
-            if shared_fields(&leg) != shared_fields(&legs[0]) {
-                break;
-            }
-            stored.push(leg);
-            if !leg.flags.contains(TransferFlags::LINKED) {
-                let is_other_split =
-                    stored.as_slice() != legs && posting_totals(&stored) == posting_totals(legs);
-                return Ok(is_other_split.then_some(stored));
-            }
-        }
-        Ok(None)
+        let records = self.transfer_records(request.deadline, &ids).await?;
+        let applied = records.into_iter().map_while(|record| match record {
+            TransferRecord::Applied(leg, _) => Some(leg),
+            _ => None,
+        });
+        Ok(payment_rules::other_split(legs, applied))
     }
 }
 
@@ -118,31 +104,4 @@ fn is_refused(result: &Result<TransactionResult, AuthError>) -> bool {
             AuthError::NotAllowed(_) | AuthError::Submit(SubmitError::IdempotencyKeyConflict)
         ),
     }
-}
-
-/// A leg without the fields that the split decides.
-fn shared_fields(leg: &Transfer) -> Transfer {
-    Transfer {
-        id: TransferId(0),
-        debit_account_id: AccountId(0),
-        credit_account_id: AccountId(0),
-        amount: Amount(0),
-        ledger: LedgerId(0),
-        flags: leg.flags - TransferFlags::LINKED,
-        ..*leg
-    }
-}
-
-pub(crate) fn posting_totals(legs: &[Transfer]) -> HashMap<(LedgerId, AccountId, Side), u128> {
-    let mut totals = HashMap::new();
-    for leg in legs {
-        for (account, side) in [
-            (leg.debit_account_id, Side::Debit),
-            (leg.credit_account_id, Side::Credit),
-        ] {
-            let total: &mut u128 = totals.entry((leg.ledger, account, side)).or_default();
-            *total = total.saturating_add(leg.amount.0);
-        }
-    }
-    totals
 }

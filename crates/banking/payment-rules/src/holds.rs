@@ -1,15 +1,13 @@
 //! Builds the chain of a capture, a void or an adjustment from what remains of a payment's holds.
 
-use crate::authorizer::SECOND_NS;
-use crate::reads::hold_history::HoldHistory;
-use crate::writes::portions::{Share, divide, spread};
-use crate::writes::transactions::posting_totals;
-use crate::{AuthError, KeyScope, Portion};
-use foldhash::HashMap;
+use crate::portions::{Share, divide, spread};
+use crate::{Ending, IdUsage, Leg, OwnId, Portion, Refusal, SECOND_NS, posting_totals, spare_ids};
 use ledger::envelope::Renewal;
 use ledger::{
-    Amount, EVENTS_PER_REQUEST_MAX, Side, TimestampNs, Transfer, TransferFlags as Flags, TransferId,
+    Amount, CreateTransferResult, EVENTS_PER_REQUEST_MAX, Side, TimestampNs, Transfer,
+    TransferFlags as Flags, TransferId,
 };
+use std::collections::HashMap;
 
 /// Every read of a payment follows all of its renewals.
 const RENEWALS_PER_LEG_MAX: usize = 250;
@@ -31,17 +29,15 @@ pub enum HoldChange {
 }
 
 impl HoldChange {
-    /// The scope of its idempotency keys.
+    /// How many ids its chain can use: one for each leg, or two if it can renew holds.
     #[must_use]
-    pub fn key_scope(&self) -> KeyScope {
-        match self {
-            Self::Capture { .. } | Self::Void => KeyScope::CaptureOrVoid,
-            Self::Adjust { .. } => KeyScope::Adjust,
-        }
+    pub fn id_count(&self, leg_count: usize) -> usize {
+        if self.is_final() { leg_count } else { 2 * leg_count }
     }
 
     /// Whether it leaves no hold open.
-    pub(crate) fn is_final(&self) -> bool {
+    #[must_use]
+    pub fn is_final(&self) -> bool {
         match self {
             Self::Capture { portion, is_final } => *is_final || matches!(portion, Portion::All),
             Self::Void => true,
@@ -49,7 +45,9 @@ impl HoldChange {
         }
     }
 
-    pub(crate) fn portion(&self) -> Option<&Portion> {
+    /// What it posts or adds.
+    #[must_use]
+    pub fn portion(&self) -> Option<&Portion> {
         match self {
             Self::Capture { portion, .. } => Some(portion),
             Self::Void => None,
@@ -58,31 +56,88 @@ impl HoldChange {
     }
 }
 
+/// A request to change the holds of a payment.
+#[derive(Clone, Copy, Debug)]
+pub struct HoldRequest<'a> {
+    pub change: &'a HoldChange,
+    /// As many as [`HoldChange::id_count`] says.
+    pub ids: &'a [OwnId],
+    /// The transfers of an earlier attempt that waits for approval.
+    pub proposed: &'a [Transfer],
+}
+
 /// A linked chain, and the marks of its renewals by index.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct HoldChain {
+pub struct Chain {
     pub transfers: Vec<Transfer>,
     pub renewals: Vec<(usize, Renewal)>,
     /// For an increase: the first holds, each with all that its leg has then captured or holds.
     pub new_totals: Vec<Transfer>,
 }
 
-/// Everything that decides a chain.
-pub(crate) struct HoldPlan<'a> {
-    pub change: &'a HoldChange,
-    /// As they were before the request was first booked.
-    pub legs: &'a [HoldHistory],
-    /// One for each leg, or two if the change can renew holds.
-    pub ids: &'a [TransferId],
-    /// The transfers of an earlier attempt that was booked or waits for approval.
-    pub earlier: &'a [Transfer],
-    pub now: TimestampNs,
+impl Chain {
+    /// The ids that must still be unused when the chain is applied.
+    #[must_use]
+    pub fn premises(&self, ids: &[OwnId]) -> Vec<TransferId> {
+        let first = ids.first().filter(|it| it.is_unused()).map(|it| it.id);
+        first
+            .into_iter()
+            .chain(spare_ids(ids, self.transfers.len()))
+            .collect()
+    }
+
+    /// The id that an earlier attempt has used up, with the reason, if the chain must therefore not be submitted. A shorter
+    /// chain would escape that id, and an increase would be proposed again.
+    #[must_use]
+    pub fn earlier_failure(&self, ids: &[OwnId]) -> Option<(TransferId, Option<CreateTransferResult>)> {
+        let skipped = match self.new_totals.is_empty() {
+            true => self.transfers.len(),
+            false => 0,
+        };
+        ids.iter().skip(skipped).find_map(|it| match it.usage {
+            IdUsage::Failed(reason) if ids[0].transfer().is_none() => Some((it.id, reason)),
+            _ => None,
+        })
+    }
 }
 
-impl HoldPlan<'_> {
-    pub fn chain(&self) -> Result<HoldChain, AuthError> {
+/// The chain that carries out a request at the ledger's `time`.
+///
+/// If an earlier attempt was [booked](crate::booked_at), `payment` must have the legs as they were just before that. A request
+/// for more than is held gets a chain too, so that the ledger gives the reason for its refusal.
+///
+/// # Errors
+/// [`Refusal::Invalid`] if the request does not fit the payment, or a hold cannot be renewed.
+pub fn plan(payment: &[Leg], request: HoldRequest<'_>, time: TimestampNs) -> Result<Chain, Refusal> {
+    let booked = Vec::from_iter(request.ids.iter().map_while(OwnId::transfer));
+    let earlier = match booked.is_empty() {
+        true => request.proposed,
+        false => booked.as_slice(),
+    };
+    let planner = Planner {
+        change: request.change,
+        legs: payment,
+        ids: request.ids,
+        earlier,
+        now: time,
+    };
+    planner.chain()
+}
+
+/// Everything that decides a chain.
+struct Planner<'a> {
+    change: &'a HoldChange,
+    legs: &'a [Leg],
+    ids: &'a [OwnId],
+    /// The transfers of an earlier attempt that was booked or waits for approval.
+    earlier: &'a [Transfer],
+    now: TimestampNs,
+}
+
+impl Planner<'_> {
+    fn chain(&self) -> Result<Chain, Refusal> {
         let amounts = self.amounts()?;
-        let is_affected = |leg: &HoldHistory, amount: u128| {
+        let is_affected = |leg: &Leg, amount: u128| {
             amount > 0
                 || leg.is_open()
                     && (self.change.is_final() || matches!(self.change, HoldChange::Adjust { .. }))
@@ -90,13 +145,13 @@ impl HoldPlan<'_> {
         let legs = || self.legs.iter().zip(amounts.iter().copied());
         // If nothing is open, the ledger says why.
         let is_settled = !legs().any(|(leg, amount)| is_affected(leg, amount));
-        let mut chain = HoldChain::default();
+        let mut chain = Chain::default();
         if let HoldChange::Adjust { added: Some(_), .. } = self.change {
             chain.new_totals = legs().map(|(leg, added)| new_total(leg, added)).collect();
         }
         let totals = posting_totals(&chain.new_totals);
         for (leg, amount) in legs().filter(|(leg, amount)| is_settled || is_affected(leg, *amount)) {
-            let hold = &leg.latest().hold;
+            let hold = &leg.latest;
             let (posted, added) = match self.change {
                 HoldChange::Adjust { .. } => (0, amount),
                 _ => (amount, 0),
@@ -104,7 +159,7 @@ impl HoldPlan<'_> {
             // Voiding a hold of 0 could reopen the account that it has closed, which a capture must not do.
             let is_post =
                 posted > 0 || hold.amount.0 == 0 && matches!(self.change, HoldChange::Capture { .. });
-            let id = self.ids[chain.transfers.len()];
+            let id = self.ids[chain.transfers.len()].id;
             chain
                 .transfers
                 .push(resolution(hold, id, is_post.then_some(posted)));
@@ -115,21 +170,22 @@ impl HoldPlan<'_> {
                     sum.copied().filter(|_| added > 0).unwrap_or(0)
                 };
                 let mark = Renewal {
-                    original: leg.first().id,
+                    original: leg.first.id,
                     added: Amount(added),
                     total: Amount(
                         total(hold.debit_account_id, Side::Debit)
                             .max(total(hold.credit_account_id, Side::Credit)),
                     ),
                 };
-                let id = self.ids[chain.transfers.len()];
+                let id = self.ids[chain.transfers.len()].id;
                 chain.renewals.push((chain.transfers.len(), mark));
                 chain
                     .transfers
                     .push(self.renewal(leg, id, rest.checked_add(added))?);
             }
         }
-        let hold_count = self.legs.iter().map(|it| it.0.len()).sum::<usize>() + chain.renewals.len();
+        let hold_count =
+            self.legs.iter().map(|it| 1 + it.renewal_count).sum::<usize>() + chain.renewals.len();
         if !chain.renewals.is_empty() && hold_count.max(chain.transfers.len()) > EVENTS_PER_REQUEST_MAX {
             return Err(self.cannot_renew("the payment would have more than 8190 holds"));
         }
@@ -140,21 +196,21 @@ impl HoldPlan<'_> {
     }
 
     /// What each leg posts, or for an adjustment what it gains.
-    fn amounts(&self) -> Result<Vec<u128>, AuthError> {
+    fn amounts(&self) -> Result<Vec<u128>, Refusal> {
         let Some(portion) = self.change.portion() else {
             return Ok(vec![0; self.legs.len()]);
         };
-        let first_holds = Vec::from_iter(self.legs.iter().map(|it| *it.first()));
+        let first_holds = Vec::from_iter(self.legs.iter().map(|it| it.first));
         let names = Vec::from_iter(first_holds.iter().map(|it| it.id));
         // While the whole payment expires, an expired leg keeps its part. The request then fails, and does not book less or
         // charge another leg. A leg that has expired well before the others is settled.
         let open_legs = self.legs.iter().filter(|it| it.is_open());
-        let last_expiry = open_legs.map(HoldHistory::expires_at).max().unwrap_or(0);
-        let is_expiring = |leg: &HoldHistory| {
-            leg.has_expired() && last_expiry.saturating_sub(leg.expires_at()) <= COMMON_EXPIRY_NS
+        let last_expiry = open_legs.map(Leg::expires_at).max().unwrap_or(0);
+        let is_expiring = |leg: &Leg| {
+            leg.ending == Some(Ending::Expired)
+                && last_expiry.saturating_sub(leg.expires_at()) <= COMMON_EXPIRY_NS
         };
-        let remaining =
-            |leg: &HoldHistory| (leg.is_open() || is_expiring(leg)).then(|| leg.latest().hold.amount.0);
+        let remaining = |leg: &Leg| (leg.is_open() || is_expiring(leg)).then(|| leg.latest.amount.0);
         let remaining = Vec::from_iter(self.legs.iter().map(remaining));
         let amounts = match (self.change, portion.shares(&first_holds, &names)?) {
             (_, None) => remaining,
@@ -164,7 +220,7 @@ impl HoldPlan<'_> {
                 .unwrap_or_else(|| divide(&shares, &remaining)),
         };
         let checked = self.legs.iter().zip(amounts).map(|(leg, amount)| match amount {
-            None if self.change.is_final() && leg.is_open() => Err(portion.omission_of(leg.first())),
+            None if self.change.is_final() && leg.is_open() => Err(portion.omission_of(&leg.first)),
             amount => Ok(amount.unwrap_or(0)),
         });
         checked.collect()
@@ -181,10 +237,7 @@ impl HoldPlan<'_> {
         for share in shares {
             let mut sum = 0_u128;
             for position in &share.positions {
-                let amount = posted
-                    .get(&self.legs[*position].latest().hold.id)
-                    .copied()
-                    .unwrap_or(0);
+                let amount = posted.get(&self.legs[*position].latest.id).copied().unwrap_or(0);
                 amounts[*position] = Some(amount);
                 sum = sum.checked_add(amount)?;
             }
@@ -193,20 +246,15 @@ impl HoldPlan<'_> {
         Some(amounts)
     }
 
-    fn renewal(
-        &self,
-        leg: &HoldHistory,
-        id: TransferId,
-        amount: Option<u128>,
-    ) -> Result<Transfer, AuthError> {
-        let hold = &leg.latest().hold;
+    fn renewal(&self, leg: &Leg, id: TransferId, amount: Option<u128>) -> Result<Transfer, Refusal> {
+        let hold = &leg.latest;
         if hold
             .flags
             .intersects(Flags::CLOSING_DEBIT | Flags::CLOSING_CREDIT)
         {
             return Err(self.cannot_renew("the hold closes an account"));
         }
-        if leg.0.len() > RENEWALS_PER_LEG_MAX {
+        if leg.renewal_count >= RENEWALS_PER_LEG_MAX {
             return Err(self.cannot_renew("the hold was already captured in part or adjusted 250 times"));
         }
         let timeout = match self.change {
@@ -236,12 +284,12 @@ impl HoldPlan<'_> {
         left.max(hold.timeout.min(1))
     }
 
-    fn cannot_renew(&self, reason: &str) -> AuthError {
+    fn cannot_renew(&self, reason: &str) -> Refusal {
         match self.change {
             HoldChange::Adjust { .. } => {
-                AuthError::invalid_field("", format!("cannot be applied, because {reason}"))
+                Refusal::invalid_field("", format!("cannot be applied, because {reason}"))
             }
-            _ => AuthError::invalid_field("/final", format!("cannot be false, because {reason}")),
+            _ => Refusal::invalid_field("/final", format!("cannot be false, because {reason}")),
         }
     }
 }
@@ -263,11 +311,10 @@ fn resolution(hold: &Transfer, id: TransferId, posted: Option<u128>) -> Transfer
     }
 }
 
-fn new_total(leg: &HoldHistory, added: u128) -> Transfer {
-    let held = leg.is_open().then(|| leg.latest().hold.amount.0);
-    let parts = leg.posts().map(|it| it.row.transfer.amount.0).chain(held);
+fn new_total(leg: &Leg, added: u128) -> Transfer {
+    let held = if leg.is_open() { leg.latest.amount.0 } else { 0 };
     Transfer {
-        amount: Amount(parts.fold(added, u128::saturating_add)),
-        ..*leg.first()
+        amount: Amount(leg.captured().0.saturating_add(held).saturating_add(added)),
+        ..leg.first
     }
 }

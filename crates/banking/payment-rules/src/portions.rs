@@ -3,7 +3,7 @@
 //! A request names legs, accounts or one amount. Each becomes a [`Share`]: an amount for a set of legs, which is divided in
 //! proportion to what remains of them.
 
-use crate::AuthError;
+use crate::Refusal;
 use ledger::{AccountId, Amount, Transfer, TransferId};
 use std::collections::{HashMap, HashSet};
 
@@ -51,7 +51,7 @@ impl Portion {
         &self,
         legs: &[Transfer],
         first_holds: &[TransferId],
-    ) -> Result<Option<Vec<Share>>, AuthError> {
+    ) -> Result<Option<Vec<Share>>, Refusal> {
         let mut positions = HashMap::<u128, Vec<usize>>::new();
         let shares = match self {
             Self::All => return Ok(None),
@@ -87,7 +87,8 @@ impl Portion {
     }
 
     /// One transfer for each amount, and at least one, with only the fields that the request states.
-    pub(crate) fn as_transfers(&self) -> Vec<Transfer> {
+    #[must_use]
+    pub fn as_transfers(&self) -> Vec<Transfer> {
         let of_amount = |amount: &Amount| Transfer {
             amount: *amount,
             ..Transfer::default()
@@ -109,13 +110,13 @@ impl Portion {
     }
 
     /// The error for a capture that omits this hold, which it would release by mistake.
-    pub(crate) fn omission_of(&self, hold: &Transfer) -> AuthError {
+    pub(crate) fn omission_of(&self, hold: &Transfer) -> Refusal {
         let (list, name) = match self {
             Self::Accounts(_) => (ACCOUNT_LIST, format!("account {}", hold.credit_account_id)),
             _ => (LEG_LIST, format!("transfer {}", hold.id)),
         };
         let detail = format!("must also list {name}; an amount of 0 releases it");
-        AuthError::invalid_field(list.pointer, detail)
+        Refusal::invalid_field(list.pointer, detail)
     }
 }
 
@@ -142,11 +143,11 @@ fn listed_shares(
     list: &ListField,
     listed: impl Iterator<Item = (&'static str, Vec<u128>, Amount)>,
     positions: &HashMap<u128, Vec<usize>>,
-) -> Result<Vec<Share>, AuthError> {
+) -> Result<Vec<Share>, Refusal> {
     let (mut shares, mut taken) = (Vec::new(), HashSet::new());
     for (index, (key, ids, Amount(amount))) in listed.enumerate() {
         let invalid =
-            |detail: &str| AuthError::invalid_field(format!("{}/{index}/{key}", list.pointer), detail);
+            |detail: &str| Refusal::invalid_field(format!("{}/{index}/{key}", list.pointer), detail);
         let mut named = ids.iter().filter_map(|id| positions.get(id));
         let positions = named.next().ok_or_else(|| invalid(list.if_unknown))?;
         if named.any(|other| other != positions) {
@@ -164,7 +165,7 @@ fn listed_shares(
     }
     match shares.iter().any(|it| it.amount > 0) {
         true => Ok(shares),
-        false => Err(AuthError::invalid_field(
+        false => Err(Refusal::invalid_field(
             list.pointer,
             "must have at least one amount above 0",
         )),
@@ -172,7 +173,7 @@ fn listed_shares(
 }
 
 /// One amount has a clear meaning only if the sum of the legs is what the payers pay.
-fn total_share(legs: &[Transfer], Amount(amount): Amount) -> Result<Share, AuthError> {
+fn total_share(legs: &[Transfer], Amount(amount): Amount) -> Result<Share, Refusal> {
     let debited: HashSet<AccountId> = legs.iter().map(|it| it.debit_account_id).collect();
     let detail = if amount == 0 {
         "must be above 0"
@@ -184,7 +185,7 @@ fn total_share(legs: &[Transfer], Amount(amount): Amount) -> Result<Share, AuthE
         let positions = (0..legs.len()).collect();
         return Ok(Share { positions, amount });
     };
-    Err(AuthError::invalid_field("/amount", detail))
+    Err(Refusal::invalid_field("/amount", detail))
 }
 
 /// The amount of each leg, or `None` if no share covers it. `remaining` is `None` for a leg that can take nothing.

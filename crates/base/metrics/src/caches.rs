@@ -24,9 +24,11 @@ pub enum Cache {
     /// Reads of an index run that its Bloom filter allowed. A miss is a false positive. Lookups that the filters rule out
     /// are not counted, because every new transfer makes one.
     IndexFilters,
+    /// The latest hold of each leg that was captured in part or adjusted.
+    HoldBookmarks,
 }
 
-const CACHES: [(Cache, &str); 8] = [
+const CACHES: [(Cache, &str); 9] = [
     (Cache::PolicyGrants, "policy_grants"),
     (Cache::PolicyResults, "policy_results"),
     (Cache::AccountFields, "account_fields"),
@@ -35,6 +37,7 @@ const CACHES: [(Cache, &str); 8] = [
     (Cache::RecentBlocks, "recent_blocks"),
     (Cache::JournalSearch, "journal_search"),
     (Cache::IndexFilters, "index_filters"),
+    (Cache::HoldBookmarks, "hold_bookmarks"),
 ];
 
 /// The hits and the misses of each cache.

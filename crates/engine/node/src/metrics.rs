@@ -24,6 +24,8 @@ pub struct Metrics {
     pub height: AtomicU64,
     /// Last block in the history index.
     pub indexed_height: AtomicU64,
+    /// Queries of the history index.
+    pub history_queries: AtomicU64,
     /// Rows of history.
     pub history_rows: AtomicU64,
     pub accounts_total: AtomicU64,
@@ -49,6 +51,7 @@ impl Default for Metrics {
             expired_holds: AtomicU64::new(0),
             height: AtomicU64::new(0),
             indexed_height: AtomicU64::new(0),
+            history_queries: AtomicU64::new(0),
             history_rows: AtomicU64::new(0),
             accounts_total: AtomicU64::new(0),
             scheduled_transfers: AtomicU64::new(0),

@@ -40,6 +40,7 @@ impl Gateway {
         let reads = Reads {
             enforcer: enforcer.clone(),
             search_index: Arc::default(),
+            hold_bookmarks: Arc::default(),
         };
         let writes = Writes {
             enforcer: enforcer.clone(),

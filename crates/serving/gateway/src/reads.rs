@@ -8,6 +8,7 @@ pub(crate) mod events;
 pub(crate) mod feed;
 pub(crate) mod financial_reports;
 pub(crate) mod general_ledger;
+pub(crate) mod hold_bookmarks;
 pub(crate) mod hold_history;
 pub(crate) mod labels;
 pub(crate) mod order_events;
@@ -54,4 +55,5 @@ use std::sync::Arc;
 pub struct Reads {
     pub(crate) enforcer: Arc<Enforcer>,
     pub(crate) search_index: Arc<std::sync::Mutex<search::SearchIndex>>,
+    pub(crate) hold_bookmarks: Arc<hold_bookmarks::HoldBookmarks>,
 }

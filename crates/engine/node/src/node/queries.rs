@@ -15,6 +15,7 @@ use ledger::{
     TimestampNs, TransferId,
 };
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 
 impl Node {
@@ -239,7 +240,18 @@ impl Node {
         }
     }
 
+    /// How often this node has queried its history index. Unlike time, it measures a request's work on a busy machine too.
+    #[must_use]
+    pub fn history_query_count(&self) -> u64 {
+        self.inner.shared.metrics.history_queries.load(Ordering::Relaxed)
+    }
+
     async fn up_to_date_history(&self) -> Result<Reader, ReadError> {
+        self.inner
+            .shared
+            .metrics
+            .history_queries
+            .fetch_add(1, Ordering::Relaxed);
         let final_height = *self.inner.shared.durable_height.borrow();
         let mut indexed = self.inner.shared.indexed_height.subscribe();
         self.inner.shared.indexer_pause.hurry_to(final_height);

@@ -3,6 +3,7 @@
 mod access;
 mod accounts;
 mod authorization;
+mod capture_cost;
 use harness::certificates;
 mod connections;
 mod console;

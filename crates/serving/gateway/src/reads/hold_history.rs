@@ -2,7 +2,7 @@
 
 use crate::writes::effects::resolves_hold;
 use crate::{AuthError, Reads};
-use ledger::{RowKind, TimestampNs, Transfer, TransferFlags};
+use ledger::{RowKind, TimestampNs, Transfer, TransferFlags, TransferId};
 use node::TransferView;
 use payment_rules::Leg;
 use std::time::Instant;
@@ -23,6 +23,10 @@ impl HoldHistory {
         let resolutions = self.resolutions.iter();
         resolutions.filter(|it| it.row.kind != RowKind::Expired && records::is_refundable(&it.row.transfer))
     }
+}
+
+fn count_renewed(legs: &[Leg]) -> usize {
+    legs.iter().filter(|it| it.renewal_count > 0).count()
 }
 
 impl Reads {
@@ -48,13 +52,30 @@ impl Reads {
         Ok(histories.into_iter().map(|it| it.leg).collect())
     }
 
-    /// The legs as they are now.
+    /// The legs as they are now. Each is read from its bookmark on.
     pub(crate) async fn current_legs(
         &self,
         deadline: Instant,
         first_holds: &[Transfer],
     ) -> Result<Vec<Leg>, AuthError> {
-        self.legs_before(deadline, first_holds, END_OF_TIME).await
+        let bookmarks = self.hold_bookmarks.find(first_holds);
+        let ids = Vec::from_iter(bookmarks.iter().flatten().map(|it| it.renewal));
+        let mut stored: foldhash::HashMap<TransferId, Transfer> = Default::default();
+        if !ids.is_empty() {
+            let views = self.await_read(deadline, self.node.transfers(ids)).await?;
+            stored.extend(views.iter().map(|it| (it.row.transfer.id, it.row.transfer)));
+        }
+        let mut starts = Vec::with_capacity(first_holds.len());
+        for (first, bookmark) in first_holds.iter().zip(bookmarks) {
+            let resumed = bookmark.and_then(|it| it.resume(*first, &stored));
+            starts.push(resumed.unwrap_or_else(|| Leg::new(*first)));
+        }
+        let hits = count_renewed(&starts);
+        let histories = self.follow(deadline, starts, END_OF_TIME).await?;
+        let legs = Vec::from_iter(histories.into_iter().map(|it| it.leg));
+        metrics::Cache::HoldBookmarks.count_many(hits, count_renewed(&legs) - hits);
+        self.hold_bookmarks.remember(&legs);
+        Ok(legs)
     }
 
     /// Reads what has happened to the legs since their latest holds were placed, and before `end`.

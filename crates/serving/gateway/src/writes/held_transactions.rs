@@ -38,7 +38,25 @@ impl HoldRequest<'_> {
 /// A chain to submit, and what it was planned from.
 struct Attempt {
     chain: Chain,
+    legs: Vec<Leg>,
     own: Vec<OwnId>,
+}
+
+impl Attempt {
+    /// The legs that the chain has renewed, as it has left them. `replies` are those of its booking.
+    fn renewed_legs(&self, replies: &[TransferReply]) -> Vec<Leg> {
+        let (transfers, mut legs) = (&self.chain.transfers, self.legs.iter());
+        let renewed = self.chain.renewals.iter().filter_map(|(index, mark)| {
+            let mut leg = *legs.find(|it| it.first.id == mark.original)?;
+            leg.resolve(&transfers[index - 1]);
+            leg.renew(Transfer {
+                timestamp: replies[*index].timestamp,
+                ..transfers[*index]
+            });
+            Some(leg)
+        });
+        renewed.collect()
+    }
 }
 
 impl Writes {
@@ -121,6 +139,11 @@ impl Writes {
             let result = match Box::pin(self.create_chain(request, events, key.as_ref(), false)).await {
                 Err(AuthError::Submit(SubmitError::PreconditionFailed)) => None,
                 Ok(result) if matches!(result.outcome, TransactionOutcome::Refused { .. }) => Some(result),
+                Ok(result) if result.outcome == TransactionOutcome::Committed => {
+                    let renewed = attempt.renewed_legs(&result.results.replies);
+                    self.reads.hold_bookmarks.remember(&renewed);
+                    return Ok(result);
+                }
                 result => return result,
             };
             // Another request may have changed the holds since they were read.
@@ -170,7 +193,7 @@ impl Writes {
             false => self.transfers_proposed_earlier(asked),
         };
         let chain = asked.chain(&legs, &own, &proposed)?;
-        Ok(Attempt { chain, own })
+        Ok(Attempt { chain, legs, own })
     }
 
     /// What the caller has already proposed under this id. A retry must be the same request, although time has passed.

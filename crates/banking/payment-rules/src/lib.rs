@@ -25,7 +25,7 @@ pub use holds::{Chain, HoldChange, HoldRequest, plan};
 pub use leg::{Ending, Leg};
 pub use originals::{Originals, Post, PostedLeg};
 pub use own_ids::{IdUsage, OwnId, booked_at, spare_ids};
-pub use portions::{NamedAccount, Portion};
+pub use portions::{NamedAccount, Portion, has_one_total};
 pub use postings::{other_split, posting_totals};
 pub use refunds::{RefundPlan, refund_outcome};
 

@@ -172,20 +172,37 @@ fn listed_shares(
     }
 }
 
-/// One amount has a clear meaning only if the sum of the legs is what the payers pay.
-fn total_share(legs: &[Transfer], Amount(amount): Amount) -> Result<Share, Refusal> {
+/// Whether the sum of the legs is what the payers pay. Only then does one amount have a clear meaning.
+#[must_use]
+pub fn has_one_total(legs: &[Transfer]) -> bool {
+    why_indivisible(legs).is_none()
+}
+
+fn why_indivisible(legs: &[Transfer]) -> Option<&'static str> {
     let debited: HashSet<AccountId> = legs.iter().map(|it| it.debit_account_id).collect();
-    let detail = if amount == 0 {
-        "must be above 0"
-    } else if legs.iter().any(|it| it.ledger != legs[0].ledger) {
-        "cannot be divided among several ledgers; list `accounts` instead"
+    if legs.iter().any(|it| it.ledger != legs[0].ledger) {
+        Some("cannot be divided among several ledgers; list `accounts` instead")
     } else if legs.iter().any(|it| debited.contains(&it.credit_account_id)) {
-        "cannot be divided, because the transaction debits and credits the same account; list `accounts` instead"
+        Some(
+            "cannot be divided, because the transaction debits and credits the same account; list `accounts` instead",
+        )
     } else {
-        let positions = (0..legs.len()).collect();
-        return Ok(Share { positions, amount });
+        None
+    }
+}
+
+fn total_share(legs: &[Transfer], Amount(amount): Amount) -> Result<Share, Refusal> {
+    let fault = match amount {
+        0 => Some("must be above 0"),
+        _ => why_indivisible(legs),
     };
-    Err(Refusal::invalid_field("/amount", detail))
+    match fault {
+        Some(detail) => Err(Refusal::invalid_field("/amount", detail)),
+        None => Ok(Share {
+            positions: (0..legs.len()).collect(),
+            amount,
+        }),
+    }
 }
 
 /// The amount of each leg, or `None` if no share covers it. `remaining` is `None` for a leg that can take nothing.

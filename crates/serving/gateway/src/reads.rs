@@ -14,6 +14,7 @@ pub(crate) mod labels;
 pub(crate) mod order_events;
 pub(crate) mod payment_facts;
 pub(crate) mod payment_files;
+pub(crate) mod payment_ids;
 pub(crate) mod payment_search;
 pub(crate) mod payments;
 pub(crate) mod queries;

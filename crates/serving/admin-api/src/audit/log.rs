@@ -132,7 +132,8 @@ async fn prove_transfer(state: ApiState, call: Call, input: Input) -> RestResult
     let size = size.map(|size| uint64("size", Some(&size))).transpose()?;
     let stored = state
         .gateway
-        .stored_transfer(
+        .reads
+        .transfer_to_prove(
             call.auth_request(),
             TransferId(params::path_id(&input.path_value)?),
         )

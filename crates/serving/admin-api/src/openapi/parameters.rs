@@ -22,12 +22,12 @@ pub(super) fn all() -> Value {
     let successor = json!({ "type": "string", "pattern": "^[a-z0-9-]{1,63}$", "description": "The member that should become the writer. Default: any member." });
     let mut parameters = into_members(json!({
         "AccountId": with_example("id", id("An account's id."), examples::WALLET_ACCOUNT_ID.into()),
-        "TransferId": with_example("id", id("A transfer's id."), examples::HOLD_TRANSFER_ID.into()),
+        "TransferId": with_example("id", id("A transfer's id, or else a transaction's."), examples::HOLD_TRANSFER_ID.into()),
         "NewTransferId": parameter("path", "id", id("The transfer's id, chosen by the client; must not be 0 or 2^128 - 1.")),
         "SeriesFrom": parameter("query", "from", timestamp("The time of the first point. Default: 30 days before `to`.")),
         "SeriesTo": parameter("query", "to", timestamp("The time of the last point. Default: now.")),
         "SeriesPoints": parameter("query", "points", fields::int32(2, 200, "The number of points. Default: 31.")),
-        "TransactionId": with_example("id", id("A transaction's id."), examples::TRANSACTION_ID.into()),
+        "TransactionId": with_example("id", id("A transaction's id, or else that of one of its transfers."), examples::TRANSACTION_ID.into()),
         "LedgerId": with_example("ledger", uint32("A ledger's number."), examples::LEDGER_ID.into()),
         "ShardNumber": parameter("path", "shard", fields::int32(0, 255, "A shard's number.")),
         "ActorName": parameter("path", "name", fields::text("The name of a user or service account.")),

@@ -25,6 +25,7 @@ mod openapi;
 mod orders;
 mod overdrafts;
 mod passkeys;
+mod payment_ids;
 mod payments;
 mod recovery;
 mod references;

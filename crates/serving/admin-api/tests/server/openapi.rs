@@ -147,11 +147,13 @@ async fn a_missing_resource_is_404_and_names_its_kind() {
     server.post("/v1/accounts", accounts).await.ok();
     server.post("/v1/transfers", transfer).await.ok();
     assert_eq!(server.get("/v1/transfers/9").await.ok()["amount"], "1");
+    assert_eq!(
+        server.get("/v1/transactions/9").await.ok()["transfers"][0]["id"],
+        "9"
+    );
     for (path, detail) in [
         ("/v1/transfers/8", "the transfer does not exist"),
         ("/v1/transactions/8", "the transaction does not exist"),
-        // A standalone transfer is not a transaction.
-        ("/v1/transactions/9", "the transaction does not exist"),
     ] {
         let problem = server.get(path).await.problem(404);
         assert_eq!(

@@ -47,10 +47,13 @@ impl Reads {
         request: Request<'_>,
         id: TransferId,
     ) -> Result<Option<Filtered<TransferDetails>>, AuthError> {
-        let found = self.lookup_transfers(request, vec![id]).await?.into_inner();
+        let Some(row) = self.sole_transfer(request, id).await? else {
+            return Ok(None);
+        };
+        let id = row.transfer.id;
         let filter = self.read_filter(request, None)?;
         let Some(mut details) = self
-            .details_of(request, &filter, found.items, Completeness::BestEffort)
+            .details_of(request, &filter, vec![row], Completeness::BestEffort)
             .await?
             .pop()
         else {

@@ -1,6 +1,7 @@
 //! Whole payments: the legs with which one began, and every capture, void, renewal, expiry and refund since. Hidden transfers are left out.
 
 use crate::action::FEED;
+use crate::reads::payment_ids::Route;
 use crate::reads::read_filter::ReadFilter;
 use crate::{AuthError, Filtered, HoldState, Reads, Request, TransferDetails, VisibleTransfer};
 use api_types::payments::PaymentState;
@@ -116,17 +117,6 @@ impl Reads {
         Ok(Filtered(payment))
     }
 
-    async fn transfer_or_first_leg(
-        &self,
-        request: Request<'_>,
-        filter: &ReadFilter,
-        id: TransferId,
-    ) -> Result<Option<VisibleTransfer>, AuthError> {
-        let ids = vec![id, TransferId(self.leg_id(id.0, 0))];
-        let found = self.visible_transfers(request, filter, ids).await?;
-        Ok(found.into_iter().min_by_key(|it| it.transfer.id != id))
-    }
-
     /// A transaction with the captures, voids, renewals and expiries of its holds. Refunds are known only by their totals.
     #[boxed]
     pub async fn transaction_details(
@@ -136,7 +126,7 @@ impl Reads {
     ) -> Result<Filtered<Payment>, AuthError> {
         let filter = self.read_filter(request, None)?;
         let details_of = |rows| self.details_of(request, &filter, rows, Completeness::BestEffort);
-        let legs = details_of(self.transaction(request, id).await?.into_inner()).await?;
+        let legs = details_of(self.named_by(request, Route::Transaction, id).await?.rows).await?;
         let (mut follow_ups, mut rows) = (Vec::new(), outside(&legs, follow_ups_of(own_legs(&legs))));
         loop {
             rows.retain(|it| {
@@ -175,11 +165,9 @@ impl Reads {
         request: Request<'_>,
         id: TransferId,
     ) -> Result<Vec<Transfer>, AuthError> {
-        let ids = self.await_read(request.deadline, self.node.chain(id)).await?;
-        let legs = self
-            .visible_transfers(request, &self.read_filter(request, None)?, ids.clone())
-            .await?;
-        let is_whole = !legs.is_empty() && legs.len() == ids.len();
+        let filter = self.read_filter(request, None)?;
+        let legs = self.visible_chain(request, &filter, id).await?;
+        let is_whole = !legs.is_empty();
         self.abuse.record_lookup(request.caller, 1, is_whole.into());
         is_whole
             .then(|| legs.iter().map(|it| it.transfer).collect())

@@ -8,8 +8,7 @@ use boxed_async::boxed;
 use evidence::record::SubjectKind;
 use history::{Filter, Order};
 use ledger::{
-    AccountId, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId, RowNumber, TimestampNs, TransferFlags,
-    TransferId,
+    AccountId, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId, RowNumber, TimestampNs, TransferId,
 };
 use node::{AccountEntryFilter, AccountView, BalanceAt, ReadError, TrialBalance};
 
@@ -123,43 +122,6 @@ impl Reads {
             .into_iter()
             .flatten()
             .collect())
-    }
-
-    /// The transfers of a transaction, in order. The transaction is reported as not found unless the caller
-    /// may read all of them.
-    #[boxed]
-    pub async fn transaction(
-        &self,
-        request: Request<'_>,
-        id: u128,
-    ) -> Result<Filtered<Vec<VisibleTransfer>>, AuthError> {
-        /// The first lookup asks for this many transfers, and each further one for twice as many.
-        const FIRST_LOOKUP_SIZE: usize = 16;
-        let filter = self.read_filter(request, None)?;
-        let mut legs: Vec<VisibleTransfer> = Vec::new();
-        // Every transfer of a transaction but the last is linked to the next.
-        while legs
-            .last()
-            .is_none_or(|leg| leg.transfer.flags.contains(TransferFlags::LINKED))
-        {
-            let leg_count = legs.len();
-            let indexes =
-                (leg_count as u32..).take(leg_count.clamp(FIRST_LOOKUP_SIZE, EVENTS_PER_REQUEST_MAX));
-            let ids: Vec<_> = indexes.map(|index| TransferId(self.leg_id(id, index))).collect();
-            let found = self.visible_transfers(request, &filter, ids.clone()).await?;
-            let in_order = found
-                .into_iter()
-                .zip(ids)
-                .take_while(|(leg, id)| leg.transfer.id == *id);
-            legs.extend(in_order.map(|(leg, _)| leg));
-            if legs.len() == leg_count {
-                self.abuse.record_lookup(request.caller, 1, 0);
-                return Err(AuthError::NotFound("transaction"));
-            }
-        }
-        self.abuse.record_lookup(request.caller, 1, 1);
-        request.note_rows(&legs);
-        Ok(Filtered(legs))
     }
 
     /// The accounts that match a query.

@@ -57,18 +57,6 @@ pub(crate) fn as_lookup(request: Request<'_>) -> Request<'_> {
 }
 
 impl Writes {
-    /// The transfers of the transaction that a request acts on. The caller must be able to read all of them.
-    pub(crate) async fn legs_to_follow_up(
-        &self,
-        request: Request<'_>,
-        transaction: u128,
-    ) -> Result<Vec<Transfer>, AuthError> {
-        let legs = self.reads.transaction(as_lookup(request), transaction).await?;
-        self.reads
-            .without_renewals(request.deadline, legs.iter().map(|leg| leg.transfer).collect())
-            .await
-    }
-
     /// What the ledger has under the ids that a request can use. It has not passed the read filter.
     pub(crate) async fn own_ids(
         &self,

@@ -1,5 +1,6 @@
 //! Captures, voids and adjusts held payments. Each request books one linked chain, which [`payment_rules::plan`] builds.
 
+use crate::reads::payment_ids::Route;
 use crate::writes::follow_up::as_lookup;
 use crate::{
     AuthError, Filtered, FollowUp, HoldChange, HoldState, Payments, Portion, Request, RequestKey,
@@ -69,11 +70,14 @@ impl Writes {
         change: &HoldChange,
         follow_up: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
-        let legs = self.legs_to_follow_up(request, held).await?;
+        let legs = self
+            .reads
+            .holds_to_change(as_lookup(request), Route::Transaction, held)
+            .await?;
         self.change_holds(request, legs, change, follow_up).await
     }
 
-    /// Like [`Self::change_held_transaction`], for one hold. A renewal stands for the hold that it continues.
+    /// Like [`Self::change_held_transaction`], for one hold.
     #[boxed]
     pub async fn change_hold(
         &self,
@@ -82,22 +86,14 @@ impl Writes {
         change: &HoldChange,
         follow_up: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
-        let original = self
-            .await_read(request.deadline, self.node.original_holds(vec![hold]))
-            .await?;
-        let hold = original.first().map_or(hold, |(_, original)| *original);
-        let found = self
+        let legs = self
             .reads
-            .lookup_transfers(as_lookup(request), vec![hold])
+            .holds_to_change(as_lookup(request), Route::Transfer, hold.0)
             .await?;
-        let leg = found
-            .items
-            .first()
-            .ok_or(AuthError::NotFound("transfer"))?
-            .transfer;
         if matches!(change, HoldChange::Adjust { added: Some(_), .. })
+            && legs.len() == 1
             && self
-                .await_read(request.deadline, self.node.chain(hold))
+                .await_read(request.deadline, self.node.chain(legs[0].id))
                 .await?
                 .len()
                 > 1
@@ -105,7 +101,7 @@ impl Writes {
             let detail = "cannot be added to one leg, because the controls judge the whole payment; adjust its transaction, or place a new hold if it has none";
             return Err(AuthError::invalid_field("/add_amount", detail));
         }
-        self.change_holds(request, vec![leg], change, follow_up).await
+        self.change_holds(request, legs, change, follow_up).await
     }
 
     async fn change_holds(

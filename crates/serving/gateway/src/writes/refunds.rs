@@ -2,6 +2,7 @@
 //!
 //! The caller must be able to read the refunded transfer, and to book the opposite transfer.
 
+use crate::reads::payment_ids::Route;
 use crate::writes::follow_up::as_lookup;
 use crate::writes::idempotency::KeyScope;
 use crate::{AuthError, FollowUp, Portion, Request, TransactionResult, Write, Writes};
@@ -40,7 +41,7 @@ fn as_post(view: &TransferView) -> Post {
 
 impl Writes {
     /// Refunds `amount` of a transfer, or without an amount all that remains. For a hold, it refunds what was posted. If
-    /// that took several posts, their refunds form a transaction.
+    /// that took several posts, or the id names a transaction with several legs, the refunds form a transaction.
     #[boxed]
     pub async fn refund_transfer(
         &self,
@@ -50,15 +51,22 @@ impl Writes {
         refund: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
         let lookup = as_lookup(request);
-        let found = self.reads.lookup_transfers(lookup, vec![original]).await?;
-        let original = match found.items.first() {
-            Some(visible) => visible.transfer,
-            None if self.reads.due_times(lookup, &[original]).await?.is_empty() => {
-                return Err(AuthError::NotFound("transfer"));
+        let named = match self.reads.named_by(lookup, Route::Transfer, original.0).await {
+            Err(AuthError::NotFound(_)) if !self.reads.due_times(lookup, &[original]).await?.is_empty() => {
+                return Err(not_refundable());
             }
-            None => return Err(not_refundable()),
+            named => named?,
         };
+        let legs = self.reads.legs_to_refund(lookup, &named).await?;
         let portion = amount.map_or(Portion::All, Portion::Total);
+        if legs.len() > 1 {
+            // The request and its response have only one amount.
+            if !payment_rules::has_one_total(&legs) {
+                return Err(AuthError::SeveralLegs);
+            }
+            return Box::pin(self.refund_legs(request, legs, &portion, refund)).await;
+        }
+        let original = legs[0];
         let originals = self.originals(lookup, &[original]).await?;
         if originals.transfers.len() > 1 {
             // The first attempt may have found only the first post.
@@ -90,7 +98,9 @@ impl Writes {
         portion: &Portion,
         refund: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
-        let legs = self.legs_to_follow_up(request, original).await?;
+        let lookup = as_lookup(request);
+        let named = self.reads.named_by(lookup, Route::Transaction, original).await?;
+        let legs = self.reads.legs_to_refund(lookup, &named).await?;
         self.refund_legs(request, legs, portion, refund).await
     }
 
@@ -143,11 +153,12 @@ impl Writes {
         member: TransferId,
         reversal: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
-        let legs = self.reads.whole_chain(as_lookup(request), member).await?;
-        if legs.len() == 1 {
+        let lookup = as_lookup(request);
+        let named = self.reads.named_by(lookup, Route::Chain, member.0).await?;
+        if named.rows.len() == 1 {
             return Box::pin(self.refund_transfer(request, member, None, reversal)).await;
         }
-        let legs = self.reads.without_renewals(request.deadline, legs).await?;
+        let legs = self.reads.legs_to_refund(lookup, &named).await?;
         Box::pin(self.refund_legs(request, legs, &Portion::All, reversal)).await
     }
 

@@ -1,0 +1,287 @@
+//! Finds what the id in a request's path names. Every id that a response returns is accepted on every route.
+//!
+//! Transfers and transactions have separate ids, so one number can name both. A route looks for its own kind first, and for
+//! the other only if the caller may read none. A hidden record counts as missing at every step.
+
+use crate::reads::read_filter::ReadFilter;
+use crate::writes::follow_up::as_lookup;
+use crate::{AuthError, Reads, Request, VisibleTransfer};
+use boxed_async::boxed;
+use evidence::record::SubjectKind;
+use ledger::{EVENTS_PER_REQUEST_MAX, Transfer, TransferFlags, TransferId};
+use payment_view::Completeness;
+use std::collections::BTreeSet;
+
+/// What a route takes an id to name, if that exists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    Transfer,
+    /// The linked chain that contains the transfer.
+    Chain,
+    Transaction,
+}
+
+/// The transfers that an id names on a route.
+pub(crate) struct Named {
+    route: Route,
+    /// Whether the id is a transaction's on a transfer's route, or the reverse.
+    is_other_kind: bool,
+    /// One transfer, or a whole chain in order. Never empty.
+    pub rows: Vec<VisibleTransfer>,
+}
+
+impl Named {
+    fn is_one_transfer(&self) -> bool {
+        self.route == Route::Transfer && !self.is_other_kind
+    }
+}
+
+fn transfers_of(rows: &[VisibleTransfer]) -> Vec<Transfer> {
+    rows.iter().map(|it| it.transfer).collect()
+}
+
+fn is_hold(transfer: &Transfer) -> bool {
+    transfer.flags.contains(TransferFlags::PENDING)
+}
+
+fn is_void(transfer: &Transfer) -> bool {
+    transfer.flags.contains(TransferFlags::VOID_PENDING_TRANSFER)
+}
+
+impl Reads {
+    /// A chain or a transaction is reported as not found unless the caller may read all of it.
+    #[boxed]
+    pub(crate) async fn named_by(
+        &self,
+        request: Request<'_>,
+        route: Route,
+        id: u128,
+    ) -> Result<Named, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        let mut rows = match route {
+            Route::Transfer => {
+                request.note(SubjectKind::Transfer, [id]);
+                self.visible_transfers(request, &filter, vec![TransferId(id)])
+                    .await?
+            }
+            Route::Chain => self.visible_chain(request, &filter, TransferId(id)).await?,
+            Route::Transaction => self.visible_transaction(request, &filter, id).await?,
+        };
+        let is_other_kind = rows.is_empty();
+        if is_other_kind {
+            rows = Box::pin(self.of_other_kind(request, &filter, route, id)).await?;
+        }
+        self.abuse
+            .record_lookup(request.caller, 1, usize::from(!rows.is_empty()));
+        request.note_rows(&rows);
+        if route == Route::Transfer {
+            self.note_read_ledgers(request.caller, rows.iter().map(|it| it.transfer.ledger));
+        }
+        if rows.is_empty() {
+            return Err(AuthError::NotFound(match route {
+                Route::Transfer | Route::Chain => "transfer",
+                Route::Transaction => "transaction",
+            }));
+        }
+        Ok(Named {
+            route,
+            is_other_kind,
+            rows,
+        })
+    }
+
+    async fn of_other_kind(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        route: Route,
+        id: u128,
+    ) -> Result<Vec<VisibleTransfer>, AuthError> {
+        let transfer = TransferId(id);
+        if route == Route::Transaction {
+            return self.visible_chain(request, filter, transfer).await;
+        }
+        let legs = self.visible_transaction(request, filter, id).await?;
+        // A transfer keeps its id while it is scheduled, and if another leg of its chain is hidden.
+        if !legs.is_empty()
+            && self.due_times(request, &[transfer]).await?.is_empty()
+            && self
+                .visible_transfers(request, filter, vec![transfer])
+                .await?
+                .is_empty()
+        {
+            return Ok(legs);
+        }
+        Ok(Vec::new())
+    }
+
+    /// The transfer with this id, or the only leg of the transaction with it. A capture stands for its post, and an
+    /// adjustment for its new hold.
+    pub(crate) async fn sole_transfer(
+        &self,
+        request: Request<'_>,
+        id: TransferId,
+    ) -> Result<Option<VisibleTransfer>, AuthError> {
+        let rows = match self.named_by(request, Route::Transfer, id.0).await {
+            Err(AuthError::NotFound(_)) => return Ok(None),
+            named => named?.rows,
+        };
+        if rows.len() > 1
+            && self
+                .without_renewals(request.deadline, transfers_of(&rows))
+                .await?
+                .len()
+                > 1
+        {
+            return Err(AuthError::SeveralLegs);
+        }
+        let position = rows.iter().position(|it| !is_void(&it.transfer));
+        Ok(rows.into_iter().nth(position.unwrap_or(0)))
+    }
+
+    /// The transfer that an id names, as it is stored, for a caller who may read everything.
+    #[boxed]
+    pub async fn transfer_to_prove(
+        &self,
+        request: Request<'_>,
+        id: TransferId,
+    ) -> Result<Option<Transfer>, AuthError> {
+        if let Some(stored) = self.stored_transfer(request, id).await? {
+            return Ok(Some(stored));
+        }
+        let row = self.sole_transfer(as_lookup(request), id).await?;
+        Ok(row.map(|it| it.transfer))
+    }
+
+    /// The first holds on which a capture, a void or an adjustment acts. Whatever follows up a hold stands for it.
+    #[boxed]
+    pub(crate) async fn holds_to_change(
+        &self,
+        request: Request<'_>,
+        route: Route,
+        id: u128,
+    ) -> Result<Vec<Transfer>, AuthError> {
+        let named = self.named_by(request, route, id).await?;
+        let legs = self
+            .without_renewals(request.deadline, transfers_of(&named.rows))
+            .await?;
+        if !legs.iter().any(is_hold) {
+            return Ok(self.first_legs(request, &named).await?.unwrap_or(legs));
+        }
+        if named.is_one_transfer() {
+            let read = self.node.original_holds(vec![legs[0].id]);
+            let original = self.await_read(request.deadline, read).await?.pop();
+            if let Some((_, first_hold)) = original {
+                let found = self.lookup_transfers(request, vec![first_hold]).await?;
+                let row = found.items.first().ok_or(AuthError::NotFound("transfer"))?;
+                return Ok(vec![row.transfer]);
+            }
+        }
+        Ok(legs)
+    }
+
+    /// The legs that a refund returns. A capture stands for its own posts. A void or an adjustment has none, and stands for
+    /// its payment.
+    pub(crate) async fn legs_to_refund(
+        &self,
+        request: Request<'_>,
+        named: &Named,
+    ) -> Result<Vec<Transfer>, AuthError> {
+        let legs = self
+            .without_renewals(request.deadline, transfers_of(&named.rows))
+            .await?;
+        if legs.iter().all(is_void) {
+            return Ok(self.first_legs(request, named).await?.unwrap_or(legs));
+        }
+        Ok(legs)
+    }
+
+    /// The legs with which the payment of some follow-ups began. One transfer stands for only its own leg. `None` if the
+    /// caller may not read them, or the follow-ups belong to several payments.
+    #[boxed]
+    async fn first_legs(
+        &self,
+        request: Request<'_>,
+        named: &Named,
+    ) -> Result<Option<Vec<Transfer>>, AuthError> {
+        let filter = self.read_filter(request, None)?;
+        let ancestry = self
+            .visible_ancestry(request, &[&filter], &named.rows, Completeness::Required)
+            .await?;
+        let roots = BTreeSet::from_iter(named.rows.iter().map(|it| ancestry.root_of(it.as_member())));
+        let root = ancestry.root_of(named.rows[0].as_member());
+        let legs = match named.is_one_transfer() {
+            true => self.visible_transfers(request, &filter, vec![root]).await?,
+            false => self.visible_chain(request, &filter, root).await?,
+        };
+        let ids = BTreeSet::from_iter(legs.iter().map(|it| it.transfer.id));
+        // The ancestry ends before a hidden hold, so a root can be a renewal.
+        let read = self.node.original_holds(Vec::from_iter(ids.iter().copied()));
+        let renewals = self.await_read(request.deadline, read).await?;
+        if !roots.is_subset(&ids) || !renewals.is_empty() {
+            return Ok(None);
+        }
+        // The request that booked the follow-up may have named this one leg or the whole payment.
+        if named.route == Route::Transfer && roots.len() == 1 && ids.len() > 1 {
+            return Err(AuthError::SeveralLegs);
+        }
+        Ok(Some(transfers_of(&legs)))
+    }
+
+    /// The transfer with this id, or else the first leg of the transaction with it, even if other legs are hidden.
+    pub(crate) async fn transfer_or_first_leg(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        id: TransferId,
+    ) -> Result<Option<VisibleTransfer>, AuthError> {
+        let ids = vec![id, TransferId(self.leg_id(id.0, 0))];
+        let found = self.visible_transfers(request, filter, ids).await?;
+        Ok(found.into_iter().min_by_key(|it| it.transfer.id != id))
+    }
+
+    /// The linked chain that contains a transfer. It is empty unless the caller may read all of it.
+    pub(crate) async fn visible_chain(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        id: TransferId,
+    ) -> Result<Vec<VisibleTransfer>, AuthError> {
+        let ids = self.await_read(request.deadline, self.node.chain(id)).await?;
+        let leg_count = ids.len();
+        let legs = self.visible_transfers(request, filter, ids).await?;
+        Ok(if legs.len() == leg_count { legs } else { Vec::new() })
+    }
+
+    /// The transfers of a transaction, in order. There are none unless the caller may read all of them.
+    async fn visible_transaction(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        id: u128,
+    ) -> Result<Vec<VisibleTransfer>, AuthError> {
+        /// The first lookup asks for this many transfers, and each further one for twice as many.
+        const FIRST_LOOKUP_SIZE: usize = 16;
+        let mut legs: Vec<VisibleTransfer> = Vec::new();
+        // Every transfer of a transaction but the last is linked to the next.
+        while legs
+            .last()
+            .is_none_or(|leg| leg.transfer.flags.contains(TransferFlags::LINKED))
+        {
+            let leg_count = legs.len();
+            let indexes =
+                (leg_count as u32..).take(leg_count.clamp(FIRST_LOOKUP_SIZE, EVENTS_PER_REQUEST_MAX));
+            let ids: Vec<_> = indexes.map(|index| TransferId(self.leg_id(id, index))).collect();
+            let found = self.visible_transfers(request, filter, ids.clone()).await?;
+            let in_order = found
+                .into_iter()
+                .zip(ids)
+                .take_while(|(leg, id)| leg.transfer.id == *id);
+            legs.extend(in_order.map(|(leg, _)| leg));
+            if legs.len() == leg_count {
+                return Ok(Vec::new());
+            }
+        }
+        Ok(legs)
+    }
+}

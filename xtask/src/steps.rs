@@ -70,7 +70,7 @@ pub enum Step {
     Doctests,
     /// Check the licences and sources of dependencies.
     Crates,
-    /// Simulate 300 seeds of a node, 1,000 of a cluster, 600 of regions, and the regression seeds.
+    /// Simulate 300 seeds of a node, 100 of orders, 1,000 of a cluster, 600 of regions, and the regression seeds.
     Simulate,
     /// Validate the dashboards against Grafana's types.
     Dashboards,
@@ -232,6 +232,7 @@ impl Step {
             Self::Simulate => {
                 let simulator = binary::build_debug("simulator")?;
                 run_command(Command::new(&simulator).args(["--seeds", "300"]))?;
+                run_command(Command::new(&simulator).args(["--orders", "--seeds", "100"]))?;
                 run_command(Command::new(&simulator).args(["--regions", "--seeds", "600"]))?;
                 run_command(Command::new(&simulator).args(["--cluster", "--seeds", "1000"]))
             }

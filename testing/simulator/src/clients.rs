@@ -7,9 +7,9 @@ use crate::statistics::Statistics;
 use crate::timing::SimClock;
 use crate::{Canary, Violation, ensure};
 use ledger::{AccountId, AccountNumber, ActorId, CommandBody, Height};
-use ledger_model::Generator;
+use ledger_model::{Generator, Submission};
 use node::parts::{FoundAccount, LedgerView, StateRead};
-use node::{Clock, PendingReply, Reply, Request, RequestBody, SubmitError};
+use node::{Clock, PendingReply, Preconditions, Reply, Request, RequestBody, Share, SubmitError};
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt};
 use std::collections::BTreeSet;
@@ -108,6 +108,12 @@ impl Clients {
         let Some(client) = self.pick_idle_client(context.random) else {
             return Ok(None);
         };
+        if let Some(orders) = &mut context.oracle.orders {
+            return match orders.next_submission(context.clock.now()).map_err(Violation)? {
+                Some(submission) => self.send_submission(client, submission, context),
+                None => Ok(Some("the rules refuse a request".to_owned())),
+            };
+        }
         let retried = self.retries[client]
             .take()
             .filter(|_| context.random.random_range(0..4) > 0);
@@ -119,10 +125,7 @@ impl Clients {
                 command.body
             }
         };
-        let rules_version = context.node.shared.rules_version.load(Ordering::Relaxed);
-        if rules_version < ledger::RULES_VERSION && context.random.random_range(0..60) == 0 {
-            drop(context.node.shared.inbox.submit(activation_request()));
-        }
+        maybe_activate_rules(context);
         if let Some(request) = context.oracle.control_request() {
             drop(context.node.shared.inbox.submit(request));
         }
@@ -144,8 +147,54 @@ impl Clients {
         {
             drop(context.node.shared.inbox.submit(make_request(duplicate)));
         }
-        let event_count = request_payload.events();
-        match context.node.shared.inbox.submit(make_request(request_payload)) {
+        self.submit(client, make_request(request_payload), None, body, context)
+    }
+
+    /// Sends an attempt of the workload of orders. That workload chooses its own retries.
+    fn send_submission(
+        &mut self,
+        client: usize,
+        submission: Submission,
+        context: &mut ClientContext,
+    ) -> Result<Option<String>, Violation> {
+        maybe_activate_rules(context);
+        let request_id = self.next_request_id;
+        self.next_request_id += 1;
+        let body = submission.body.clone();
+        let payload = match &body {
+            CommandBody::CreateTransfers(events) if submission.is_refund => {
+                RequestBody::Refund(events.clone())
+            }
+            other => request_body(other).expect("the workload sends only accounts and transfers"),
+        };
+        let request = Request {
+            actor: ActorId(request_id),
+            body: payload,
+            deadline: None,
+        };
+        let preconditions = Preconditions {
+            unused_transfers: submission.unused_ids.clone(),
+            ..Preconditions::default()
+        };
+        context.oracle.submissions.insert(request_id, submission);
+        self.submit(client, request, Some(Box::new(preconditions)), body, context)
+    }
+
+    fn submit(
+        &mut self,
+        client: usize,
+        request: Request,
+        preconditions: Option<Box<Preconditions>>,
+        body: CommandBody,
+        context: &mut ClientContext,
+    ) -> Result<Option<String>, Violation> {
+        let (request_id, deadline, event_count) = (request.actor.0, request.deadline, request.body.events());
+        match context
+            .node
+            .shared
+            .inbox
+            .submit_for(Share::default(), request, preconditions)
+        {
             Ok(receiver) => {
                 context.oracle.sent.insert(request_id, body);
                 self.in_flight[client] = Some(PendingRequest::Write {
@@ -350,6 +399,9 @@ impl Clients {
     ) -> Result<(), Violation> {
         let reply = match response {
             Ok(reply) => reply,
+            Err(SubmitError::PreconditionFailed | SubmitError::RefundRefused(_)) => {
+                return check_rejection(request_id, context);
+            }
             Err(error) => {
                 let has_deadline_passed =
                     deadline.is_some_and(|deadline| deadline <= context.clock.instant());
@@ -402,12 +454,33 @@ fn received_response<T>(
     }
 }
 
-/// A request that activates the latest rules. No client waits for its reply.
-fn activation_request() -> Request {
-    Request {
-        actor: ActorId(0),
-        body: RequestBody::ActivateRules(ledger::RULES_VERSION),
-        deadline: None,
+/// Checks a request that its preconditions or the refund cap have rejected. It must never appear in a block.
+fn check_rejection(request_id: u128, context: &mut ClientContext) -> Result<(), Violation> {
+    let oracle = &mut *context.oracle;
+    oracle.sent.remove(&request_id);
+    ensure!(
+        !oracle.applied.contains_key(&request_id),
+        "request {request_id} was reported as rejected, but it was applied"
+    );
+    match (&mut oracle.orders, oracle.submissions.get(&request_id)) {
+        (Some(orders), Some(submission)) => orders
+            .observe_rejection(submission, context.clock.now())
+            .map_err(Violation),
+        _ => Err(Violation(format!(
+            "request {request_id} has no conditions, but was rejected"
+        ))),
+    }
+}
+
+/// Sometimes sends a request that activates the latest rules. No client waits for its reply.
+fn maybe_activate_rules(context: &mut ClientContext) {
+    let rules_version = context.node.shared.rules_version.load(Ordering::Relaxed);
+    if rules_version < ledger::RULES_VERSION && context.random.random_range(0..60) == 0 {
+        drop(context.node.shared.inbox.submit(Request {
+            actor: ActorId(0),
+            body: RequestBody::ActivateRules(ledger::RULES_VERSION),
+            deadline: None,
+        }));
     }
 }
 

@@ -121,10 +121,14 @@ impl World {
             canary,
         });
         let generator = Generator::new(random.next_u64(), profile.workload);
+        let oracle = match options.orders {
+            true => Oracle::with_orders(random.next_u64()),
+            false => Oracle::new(profile.controls_seed),
+        };
         Self {
             clock: SimClock::new(profile.workload.start_time),
             clients: Clients::new(profile.client_count, generator, canary),
-            oracle: Oracle::new(profile.controls_seed),
+            oracle,
             phase: Phase::Down(CrashKind::Process),
             statistics: Statistics {
                 seeds: 1,
@@ -166,7 +170,17 @@ impl World {
     /// The counters of this schedule.
     pub fn statistics(&self) -> Statistics {
         let fault_counts = self.storage.fault_counts();
+        let orders = self
+            .oracle
+            .orders
+            .as_ref()
+            .map(|it| it.counts)
+            .unwrap_or_default();
         Statistics {
+            hold_changes: orders.captures + orders.voids + orders.adjustments,
+            refunds: orders.refunds,
+            repeats: orders.repeats,
+            lost_races: orders.lost_races,
             failed_operations: fault_counts.failed_operations,
             torn_files: fault_counts.torn_files,
             full_disk_writes: fault_counts.disk_full_writes,

@@ -20,6 +20,9 @@ struct Arguments {
     /// Simulate two regions and a witness.
     #[arg(long, conflicts_with_all = ["cluster", "canary"])]
     regions: bool,
+    /// Let the clients of one node capture, adjust and refund orders instead of sending random commands.
+    #[arg(long, conflicts_with_all = ["cluster", "regions"])]
+    orders: bool,
     /// Inject a deliberate bug into the simulation of regions.
     #[arg(long, value_enum, requires = "regions")]
     region_canary: Option<RegionCanary>,
@@ -72,13 +75,15 @@ fn main() -> ExitCode {
     } else {
         let options = Options {
             steps: arguments.steps.unwrap_or(Options::default().steps),
+            orders: arguments.orders,
             canary: arguments.canary,
             trace_lines: arguments.trace_lines,
         };
-        let replay_flags = format!("--steps {}", options.steps);
-        run_all::<Statistics>(&arguments, regression_seeds(), &replay_flags, |seed| {
-            run(seed, options)
-        })
+        let (regression, replay_flags) = match options.orders {
+            true => (Vec::new(), format!("--orders --steps {}", options.steps)),
+            false => (regression_seeds(), format!("--steps {}", options.steps)),
+        };
+        run_all::<Statistics>(&arguments, regression, &replay_flags, |seed| run(seed, options))
     }
 }
 

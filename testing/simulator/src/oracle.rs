@@ -7,7 +7,7 @@ use ledger::{
     Account, AccountId, AccountNumber, AccountReply, CancelTransferResult, CommandBody, DescribeLedgerResult,
     EncryptedMetadata, Height, Outcome, Row, TimestampNs, TransferReply,
 };
-use ledger_model::{ControlGenerator, Model};
+use ledger_model::{ControlGenerator, Model, OrderWorkload, Submission};
 use std::collections::BTreeMap;
 
 /// A point between two commands, as the number of commands applied.
@@ -86,6 +86,10 @@ pub struct Oracle {
     /// The commands that clients sent and that may therefore appear in a block, keyed by actor id.
     pub sent: BTreeMap<u128, CommandBody>,
     control_changes: Option<ControlGenerator>,
+    /// The clients' workload and its checker, if they work on orders.
+    pub orders: Option<OrderWorkload>,
+    /// What the clients have sent of that workload, keyed by actor id.
+    pub submissions: BTreeMap<u128, Submission>,
 }
 
 impl Oracle {
@@ -99,6 +103,14 @@ impl Oracle {
         oracle.model.keeps_acceptance_order = true;
         oracle.model.controls.counts_payments = true;
         oracle
+    }
+
+    /// Creates the oracle of an empty ledger whose clients capture, adjust and refund orders.
+    pub fn with_orders(seed: u64) -> Self {
+        Self {
+            orders: Some(OrderWorkload::new(seed)),
+            ..Self::new(None)
+        }
     }
 
     /// Sometimes returns a request that changes a limit, a freeze or a period. No client waits for its reply.
@@ -172,6 +184,9 @@ impl Oracle {
             let outcome = match &entry.command {
                 Command::BeginEpoch => self.model.advance_time(entry.timestamp),
                 Command::Ledger(command) => self.model.apply(entry.timestamp, command),
+                Command::Refund(command) if self.is_refund(command.actor.0) => {
+                    self.model.apply(entry.timestamp, command)
+                }
                 Command::Controls(command) => {
                     self.model.controls.apply(&command.action);
                     self.model.advance_time(entry.timestamp)
@@ -198,6 +213,8 @@ impl Oracle {
                 entry.results,
                 entry.command
             );
+            self.check_orders(&entry.command, &outcome)
+                .map_err(|problem| Violation(format!("block {height}, entry {index}: {problem}")))?;
             command_index.0 += 1;
             self.record_outcome(command_index, &entry.command, outcome);
         }
@@ -209,6 +226,18 @@ impl Oracle {
             end_index: command_index,
         });
         Ok(())
+    }
+
+    fn is_refund(&self, actor: u128) -> bool {
+        self.submissions.get(&actor).is_some_and(|it| it.is_refund)
+    }
+
+    fn check_orders(&mut self, command: &Command, outcome: &Outcome) -> Result<(), String> {
+        let Some(orders) = &mut self.orders else {
+            return Ok(());
+        };
+        orders.observe(self.submissions.get(&command.actor().0), outcome)?;
+        orders.check_balances(|id| self.model.accounts[&id].balances)
     }
 
     fn check_sender(&self, height: Height, index: usize, entry: &Entry) -> Result<(), Violation> {

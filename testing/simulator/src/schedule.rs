@@ -9,6 +9,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 pub struct Options {
     /// The number of steps before the simulation quiesces and runs its final checks.
     pub steps: u64,
+    /// Whether the clients capture, adjust and refund orders instead of sending random commands. As a separate workload, it
+    /// leaves the schedules of the regression seeds unchanged.
+    pub orders: bool,
     /// The bug to inject, if any.
     pub canary: Option<Canary>,
     /// The number of final steps to report after a failure.
@@ -19,6 +22,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             steps: 600,
+            orders: false,
             canary: None,
             trace_lines: 60,
         }

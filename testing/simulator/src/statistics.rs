@@ -17,6 +17,14 @@ pub struct Statistics {
     pub acknowledged_events: u64,
     /// Transfers that a limit or a freeze refused.
     pub refused_by_controls: u64,
+    /// Captures, voids and adjustments of orders that were booked.
+    pub hold_changes: u64,
+    /// Refunds of orders that were booked.
+    pub refunds: u64,
+    /// Attempts at one of those after it was booked.
+    pub repeats: u64,
+    /// Attempts at one of those that failed after their order had changed.
+    pub lost_races: u64,
     /// Reads answered by the sequencer.
     pub reads: u64,
     /// History queries answered.
@@ -61,6 +69,10 @@ impl AddAssign for Statistics {
         self.steps += other.steps;
         self.blocks += other.blocks;
         self.acknowledged_events += other.acknowledged_events;
+        self.hold_changes += other.hold_changes;
+        self.refunds += other.refunds;
+        self.repeats += other.repeats;
+        self.lost_races += other.lost_races;
         self.reads += other.reads;
         self.queries += other.queries;
         self.power_losses += other.power_losses;
@@ -96,6 +108,13 @@ impl fmt::Display for Statistics {
             self.reads,
             self.queries
         )?;
+        if self.hold_changes > 0 {
+            writeln!(
+                f,
+                "{} captures, voids and adjustments, {} refunds, {} repeats, {} lost races",
+                self.hold_changes, self.refunds, self.repeats, self.lost_races
+            )?;
+        }
         writeln!(
             f,
             "{} crashes ({} power losses, {} kills; {} inside a disk operation, {} during recovery), {} in-flight blocks survived",

@@ -5,10 +5,10 @@ use simulator::{Canary, Options, Statistics, regression_seeds, run};
 /// Seeds among which every canary is found.
 const SEEDS: std::ops::Range<u64> = 1..120;
 
-fn run_seeds(seeds: impl Iterator<Item = u64>) -> Statistics {
+fn run_seeds(seeds: impl Iterator<Item = u64>, options: Options) -> Statistics {
     let mut total = Statistics::default();
     for seed in seeds {
-        match run(seed, Options::default()) {
+        match run(seed, options) {
             Ok(statistics) => total += statistics,
             Err(failure) => panic!("{failure}\n{}", failure.trace.join("\n")),
         }
@@ -18,12 +18,12 @@ fn run_seeds(seeds: impl Iterator<Item = u64>) -> Statistics {
 
 #[test]
 fn regression_seeds_pass() {
-    run_seeds(regression_seeds().into_iter());
+    run_seeds(regression_seeds().into_iter(), Options::default());
 }
 
 #[test]
 fn invariants_hold_and_every_fault_occurs() {
-    let total = run_seeds(SEEDS);
+    let total = run_seeds(SEEDS, Options::default());
     println!("{total}");
     let counters = [
         ("power losses", total.power_losses),
@@ -48,6 +48,25 @@ fn invariants_hold_and_every_fault_occurs() {
     for (label, count) in counters {
         assert!(count > 0, "no {label}: the schedules prove nothing about them");
     }
+}
+
+#[test]
+fn orders_stay_whole_through_races_retries_and_crashes() {
+    let options = Options {
+        orders: true,
+        steps: 1_200,
+        ..Options::default()
+    };
+    let total = run_seeds(1..20, options);
+    let crashes = total.power_losses + total.kills;
+    let counters = [
+        total.hold_changes,
+        total.refunds,
+        total.repeats,
+        total.lost_races,
+        crashes,
+    ];
+    assert!(!counters.contains(&0), "{total}");
 }
 
 #[test]

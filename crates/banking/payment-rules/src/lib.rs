@@ -20,6 +20,8 @@ mod own_ids;
 mod portions;
 mod postings;
 mod refunds;
+#[cfg(test)]
+mod tests;
 
 pub use holds::{Chain, HoldChange, HoldRequest, plan};
 pub use leg::{Ending, Leg};

@@ -8,11 +8,13 @@ pub(crate) mod events;
 pub(crate) mod feed;
 pub(crate) mod financial_reports;
 pub(crate) mod general_ledger;
+pub(crate) mod hold_bookmarks;
 pub(crate) mod hold_history;
 pub(crate) mod labels;
 pub(crate) mod order_events;
 pub(crate) mod payment_facts;
 pub(crate) mod payment_files;
+pub(crate) mod payment_ids;
 pub(crate) mod payment_search;
 pub(crate) mod payments;
 pub(crate) mod queries;
@@ -54,4 +56,5 @@ use std::sync::Arc;
 pub struct Reads {
     pub(crate) enforcer: Arc<Enforcer>,
     pub(crate) search_index: Arc<std::sync::Mutex<search::SearchIndex>>,
+    pub(crate) hold_bookmarks: Arc<hold_bookmarks::HoldBookmarks>,
 }

@@ -3,6 +3,7 @@
 mod access;
 mod accounts;
 mod authorization;
+mod capture_cost;
 use harness::certificates;
 mod connections;
 mod console;
@@ -24,6 +25,7 @@ mod openapi;
 mod orders;
 mod overdrafts;
 mod passkeys;
+mod payment_ids;
 mod payments;
 mod recovery;
 mod references;

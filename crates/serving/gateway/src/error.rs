@@ -49,6 +49,9 @@ pub enum AuthError {
     /// The resource of the given kind does not exist, or is hidden from the caller.
     #[error("the {0} does not exist")]
     NotFound(&'static str),
+    /// The request needs one transfer, and its id names a payment with several legs.
+    #[error("the id names several legs")]
+    SeveralLegs,
     /// An event cursor names a block that this journal does not have.
     #[error("the cursor is unknown")]
     UnknownCursor,

@@ -17,10 +17,11 @@
 //! - Sessions, second factors, passkeys and single sign-on: `login/`.
 //! - Invitations and keys: `users.rs`. Privilege escalation: `users/privileges.rs`.
 //! - The stages of a write: `writes/write_path.rs`. Idempotency keys: `writes/idempotency.rs`.
-//! - Captures and adjustments: `writes/hold_plan.rs`. Refunds: `writes/refunds.rs`.
+//! - Captures and adjustments: `writes/held_transactions.rs`. Refunds: `writes/refunds.rs`. `payment-rules` plans them.
 //! - Transactions: `writes/transactions.rs`. Previews: `writes/preview.rs`.
 //! - Screening a request: `name_screening.rs`. Card numbers in text: `customer_text.rs`.
 //! - The read filter: `reads/read_filter.rs`. Searches: `reads/search.rs`, `reads/payment_search.rs`.
+//! - What an id names on each route: `reads/payment_ids.rs`.
 //! - Events: `reads/events.rs`. The change feed: `reads/feed.rs`. Totals: `reads/financial_reports.rs`.
 //! - Approvals, compliance, privacy and the replay of lost history: `controls/`.
 

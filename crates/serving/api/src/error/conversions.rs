@@ -40,6 +40,10 @@ impl From<AuthError> for ApiError {
             }
             AuthError::NotFound(resource) => Self::NotFound(resource),
             AuthError::PlacementRefused(reason) => Self::ShardsRefused(reason),
+            AuthError::SeveralLegs => Self::invalid_parameter(
+                "id",
+                "names a payment with several legs, but this route needs one; use the same route below /v1/transactions/{id}, or the id of one leg",
+            ),
             AuthError::UnknownCursor => Self::invalid_parameter(
                 "cursor",
                 "is from another ledger, or from events that a restore or a failover discarded; continue with `since`",

@@ -367,6 +367,8 @@ async fn get_transaction(state: ApiState, call: Call, input: Input) -> RestResul
         .reads
         .transaction_details(call.auth_request(), id)
         .await?;
+    // The path may have the id of one of its transfers.
+    let id = details.legs[0].transfer.transaction_id.unwrap_or(id);
     large_response(move || views::transaction(id, details)).await
 }
 

@@ -64,7 +64,7 @@ impl FollowUpCall<'_> {
         id: Option<Id>,
         metadata: Option<Metadata>,
     ) -> RestResult<Booking> {
-        let follow_up = self.follow_up(change.key_scope(), id, metadata).await?;
+        let follow_up = self.follow_up((&change).into(), id, metadata).await?;
         let (gateway, request) = (&self.state.gateway, self.call.auth_request());
         let result = match held {
             Held::Transaction => {

@@ -4,6 +4,7 @@
 use crate::restore_target::{append_blocks, append_copies};
 use anyhow::{Context, Result, bail};
 use archive::Chain;
+use controls_state::contract::ChangeKind;
 use indicatif::{ProgressBar, ProgressStyle};
 use journal::{Block, BlockReader as _, Draft, Entry, Head, Import};
 use ledger::{Height, TimestampNs};
@@ -18,28 +19,44 @@ pub struct Cut {
     pub is_whole_block: bool,
 }
 
+/// Whether the last entry follows new accounts without a gap in time, and with only their hits, markers and other parts in between.
+fn ends_with_part_of_accounts(entries: &[Entry]) -> bool {
+    use ChangeKind::{AccountLabel, AccountNumber, CreateAccounts, DescribeLedger, Finding, RaiseOverdraft};
+    for [previous, entry] in entries.array_windows().rev() {
+        let is_part = node::is_marker_command(&entry.command)
+            || matches!(
+                entry.command.kinds().first(),
+                Some(AccountLabel | AccountNumber | DescribeLedger | Finding | RaiseOverdraft)
+            );
+        if !is_part || entry.timestamp.0 != previous.last_event_timestamp().0 + 1 {
+            return false;
+        }
+        if previous.command.kinds() == [CreateAccounts] {
+            return true;
+        }
+    }
+    false
+}
+
 impl Cut {
     pub fn after_block(block: &Block) -> Self {
         Self::within_block(block, block.entries.len())
     }
 
-    /// Cuts after `entry_count` entries. The marker entries that record a request as done stay with that request, and a
-    /// chain stays with the cross-shard step that decided it.
+    /// Cuts after `entry_count` entries. The marker entries that record a request as done stay with that request, new
+    /// accounts keep their parts, and a chain stays with the cross-shard step that decided it.
     pub fn within_block(block: &Block, mut entry_count: usize) -> Self {
         let are_inseparable = |pair: &[Entry]| {
-            let holds_its_intent = pair[1].command.kinds()
-                == [controls_state::contract::ChangeKind::AuditIntents]
+            let holds_its_intent = pair[1].command.kinds() == [ChangeKind::AuditIntents]
                 && pair[1].timestamp.0 == pair[0].last_event_timestamp().0 + 1;
             holds_its_intent
                 || matches!(&pair[1].command, journal::Command::Shard(step) if matches!(**step, shards::Command::EndOfPart(_)))
                 || node::is_marker_command(&pair[1].command)
                 || pair[1].timestamp <= pair[0].last_event_timestamp()
         };
-        while entry_count > 0
-            && block
-                .entries
-                .get(entry_count - 1..=entry_count)
-                .is_some_and(are_inseparable)
+        while (1..block.entries.len()).contains(&entry_count)
+            && (are_inseparable(&block.entries[entry_count - 1..=entry_count])
+                || ends_with_part_of_accounts(&block.entries[..=entry_count]))
         {
             entry_count += 1;
         }
@@ -151,4 +168,48 @@ pub fn copy_blocks(
         );
     }
     Ok(head)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use journal::{Command, Results};
+    use ledger::{ActorId, CommandBody, DescribeLedgerResult, Events, LedgerDescription};
+
+    fn entry(at: u64, body: CommandBody, results: Results) -> Entry {
+        let actor = ActorId(0);
+        Entry {
+            timestamp: TimestampNs(at),
+            command: Command::Ledger(ledger::Command { actor, body }),
+            results,
+        }
+    }
+
+    fn no_events<E>() -> Events<E> {
+        Events {
+            events: Vec::new(),
+            metadata: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn a_part_stays_only_with_accounts_that_directly_precede_it() {
+        let accounts = entry(
+            1,
+            CommandBody::CreateAccounts(no_events()),
+            Results::Accounts(Vec::new()),
+        );
+        let transfers = entry(
+            1,
+            CommandBody::CreateTransfers(no_events()),
+            Results::Transfers(Vec::new()),
+        );
+        let part = |at| {
+            let body = CommandBody::DescribeLedger(LedgerDescription::default());
+            entry(at, body, Results::Described(DescribeLedgerResult::Described))
+        };
+        assert!(ends_with_part_of_accounts(&[accounts.clone(), part(2), part(3)]));
+        assert!(!ends_with_part_of_accounts(&[accounts, part(2), part(4)]));
+        assert!(!ends_with_part_of_accounts(&[transfers, part(2)]));
+    }
 }

@@ -8,6 +8,7 @@
 //! - Ordering: `sequencer.rs`. Group commit: `committer.rs`.
 //! - Admission to the queue: `inbox.rs`. Backpressure: `limits.rs`. Fair queuing: `shares.rs`.
 //! - Scheduled transfers and expiries: `sequencer/due_work.rs`. Proposals: `sequencer/approvals.rs`.
+//! - What is stored together with new accounts: `account_parts.rs`.
 //! - Idempotency keys: `idempotency.rs`. Encrypting metadata: `metadata.rs`. Clock jumps: `clock.rs`.
 //! - Recovery: `recovery.rs`. Snapshots: `snapshots.rs`. When one is due: `snapshots/policy.rs`.
 //! - Following a writer: `follower.rs`. Verifying a journal: `verify.rs`.
@@ -16,6 +17,7 @@
 //! - The I/O of shards, such as routing writes and merging reads: `node/sharding/`.
 //! - Holding responses for the partner region: `release_gate.rs`.
 
+mod account_parts;
 mod background;
 mod booking_metrics;
 mod checkpoint;
@@ -70,6 +72,7 @@ mod trial_balance;
 mod verify;
 
 pub use account_keys::ACCOUNTS_MAX as ACCOUNTS_PER_TEXT_MAX;
+pub use account_parts::AccountParts;
 pub use checkpoint::Checkpoint;
 pub use clock::{CLOCK_GAP_MAX, Clock, SystemClock};
 pub use clock_agreement::{

@@ -33,6 +33,8 @@ pub struct Preconditions {
     pub audit_intent: Vec<u8>,
     /// Set if other shards get further parts of the same request.
     pub part_of: Option<shards::RequestId>,
+    /// Stored in the same block, for the accounts that the request creates. All of those must belong to shard 0.
+    pub account_parts: Option<Box<crate::AccountParts>>,
 }
 
 /// The result of screening a request.
@@ -88,6 +90,7 @@ impl Preconditions {
     pub fn can_be_outdated(&self) -> bool {
         self.access_revision.is_some()
             || self.screened.is_some()
+            || self.account_parts.is_some()
             || !self.missing_accounts.is_empty()
             || !self.unfrozen_accounts.is_empty()
             || !self.unused_transfers.is_empty()

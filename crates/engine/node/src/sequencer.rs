@@ -6,6 +6,7 @@
 //! Invariants: at most one block is being committed, and no reply is sent before the block whose state it saw
 //! is durable.
 
+mod account_parts;
 mod actions;
 mod approvals;
 mod audit_intents;
@@ -311,6 +312,13 @@ impl<A: Archive> Sequencer<A> {
             },
         };
         let screened = preconditions.as_mut().and_then(|it| it.screened.take());
+        let parts = preconditions.as_mut().and_then(|it| it.account_parts.take());
+        if let Some(parts) = &parts
+            && let Some(rejection) = self.parts_rejection(now, command.actor(), parts, screened.as_ref())?
+        {
+            self.send_when_durable(DeferredReply::Rejection(reply, rejection));
+            return Ok(());
+        }
         let hits = match self.check_screening(&command, screened)? {
             Ok(hits) => hits,
             Err(rejection) => {
@@ -358,10 +366,14 @@ impl<A: Archive> Sequencer<A> {
             self.reply_when_finished(attempt, reply, response);
             return Ok(());
         }
+        let (actor, accounts_before) = (command.actor(), self.state.ledger().accounts_len());
         let response = self.apply(now, command)?;
         self.record_hits(now, hits.holders)?;
         let response = response.expect("a client's command has a reply");
         self.record_marker(now, marker.filter(|_| idempotency::consumes_key(&response)))?;
+        if let Some(parts) = parts {
+            self.apply_parts(now, actor, *parts, accounts_before)?;
+        }
         self.mark_part(now, part_of)?;
         self.open_block.replies.push((reply, response));
         Ok(())

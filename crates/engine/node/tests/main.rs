@@ -1,5 +1,6 @@
 //! The integration tests of `node`, in one binary so that they are linked once.
 
+mod account_parts;
 mod compliance;
 mod following;
 mod healing;

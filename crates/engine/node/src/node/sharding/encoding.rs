@@ -237,7 +237,7 @@ fn read_proposer(input: &mut &[u8]) -> Result<Option<Proposer>, DecodeError> {
     kind.map(read).transpose()
 }
 
-// The other preconditions belong to access changes and documents, which no call carries. These end their call.
+// The other preconditions belong to access changes, documents and the parts of accounts, which no call carries. These end their call.
 impl Codec for Preconditions {
     fn write(&self, out: &mut Vec<u8>) {
         (self.markers, self.import_lock_holder).write(out);

@@ -156,7 +156,12 @@ impl AllShards {
         let is_here = parts.keys().eq([&node.shard()])
             && (node.shard() == ShardId::FIRST
                 || !is_import && !self.is_above_approval_limit(request.actor, &request.body, &[]));
-        let follow_up = follow_up_of(&request.body).filter(|_| is_here);
+        let has_account_parts = preconditions
+            .as_ref()
+            .is_some_and(|it| it.account_parts.is_some());
+        let follow_up = follow_up_of(&request.body)
+            .or(has_account_parts.then_some(FollowUp::DeliveryIfQuick))
+            .filter(|_| is_here);
         if is_here && follow_up.is_none() {
             return node.submit_here(share, request, preconditions);
         }

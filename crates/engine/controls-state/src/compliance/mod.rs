@@ -16,6 +16,7 @@ mod clearance_table;
 mod command;
 mod customers;
 mod decisions;
+pub mod default_codes;
 mod freeze_orders;
 mod guard;
 mod limits;

@@ -8,6 +8,7 @@ use api::service::state::ApiState;
 use api_types::compliance::periods::{CloseChecklist, CodeFigures};
 use api_types::values::{Decimal, Uint64};
 use compliance_jobs::{CodeTotals, DatedFigures};
+use controls_state::compliance::default_codes::chart_entry;
 use controls_state::compliance::{ChartEntry, ComplianceSetting};
 use controls_state::{Content, Setting};
 use ledger::{AccountId, TimestampNs};
@@ -31,7 +32,7 @@ fn unclassified_codes(chart: &[ChartEntry], figures: &DatedFigures) -> Vec<u32> 
         .collect();
     let missing = used
         .into_iter()
-        .filter(|code| chart.binary_search_by_key(code, |it| it.code).is_err());
+        .filter(|code| chart_entry(chart, *code).is_none());
     missing.map(u32::from).collect()
 }
 

@@ -4,12 +4,13 @@
 //! they arose, and what remains is the translation difference. This module does no I/O.
 
 use super::columns::Span;
-use super::sections::{ALL, Line, Sums, entry_of, too_large, type_of};
+use super::sections::{ALL, Line, Sums, too_large, type_of};
 use super::translation::Rate;
 use api::error::ApiError;
 use api_types::reports::{LineRole, UNCLASSIFIED};
 use compliance_jobs::Posted;
 use controls_state::compliance::ChartEntry;
+use controls_state::compliance::default_codes::chart_entry;
 use gateway::LedgerFigures;
 use ledger::TimestampNs;
 use std::collections::BTreeMap;
@@ -136,7 +137,7 @@ impl Statement {
                 source.translate(net(totals) - opposite, year.to)?,
             );
             let opposite = source.translate(opposite, year.to)?;
-            match entry_of(chart, code).and_then(|it| it.opposite_code) {
+            match chart_entry(chart, code).and_then(|it| it.opposite_code) {
                 Some(line) => self.add(type_of(chart, line), None, line, opposite),
                 None => self.add(other_section, Some(LineRole::Opposite), code, opposite),
             }

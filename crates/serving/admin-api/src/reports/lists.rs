@@ -11,6 +11,7 @@ use api_types::values::{Decimal, Uint64};
 use compliance_jobs::AccountingCalendar;
 use controls_state::accounting_dates::is_closing_entry;
 use controls_state::compliance::ChartEntry;
+use controls_state::compliance::default_codes::chart_entry;
 use gateway::{Authors, DatedEntry, ReportCursor};
 use ledger::{TimestampNs, TransferId};
 
@@ -97,7 +98,7 @@ fn entry_view(
         [(0, transfer.debit_account_id), (1, transfer.credit_account_id)].map(|(side, id)| {
             let party = parties.map(|it| it[side]);
             let fallback = || {
-                let line = sections::entry_of(chart?, entry.codes[side]?);
+                let line = chart_entry(chart?, entry.codes[side]?);
                 party?.account_number.clone().or_else(|| Some(line?.name.clone()))
             };
             ReportParty {

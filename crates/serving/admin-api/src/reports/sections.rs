@@ -5,6 +5,7 @@ use api_types::reports::{LineRole, ReportAmounts, ReportKind, ReportLine, Report
 use api_types::values::{Decimal, SignedDecimal};
 use compliance_jobs::Posted;
 use controls_state::compliance::ChartEntry;
+use controls_state::compliance::default_codes::chart_entry;
 use gateway::Movement;
 use ledger::{AccountId, SignedAmount};
 
@@ -44,13 +45,8 @@ pub(super) fn require_addable(totals: &Posted) -> Result<(), ApiError> {
     }
 }
 
-pub(super) fn entry_of(chart: &[ChartEntry], code: u16) -> Option<&ChartEntry> {
-    let index = chart.binary_search_by_key(&code, |it| it.code).ok()?;
-    Some(&chart[index])
-}
-
 pub(super) fn type_of(chart: &[ChartEntry], code: u16) -> &str {
-    entry_of(chart, code).map_or(UNCLASSIFIED, |it| &it.account_type)
+    chart_entry(chart, code).map_or(UNCLASSIFIED, |it| &it.account_type)
 }
 
 pub(super) fn signed(value: i128) -> SignedDecimal {
@@ -135,7 +131,7 @@ pub(super) fn group(
             total.opening += line.sums.opening;
             total.debits += line.sums.debits;
             total.credits += line.sums.credits;
-            let entry = entry_of(chart, line.code).filter(|_| line.name.is_empty());
+            let entry = chart_entry(chart, line.code).filter(|_| line.name.is_empty());
             shown.push(ReportLine {
                 code: line.code.into(),
                 role: line.role,

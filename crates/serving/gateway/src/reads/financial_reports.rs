@@ -8,6 +8,7 @@ use crate::{AuthError, Filtered, Page, PageToken, Reads, Request};
 use boxed_async::boxed;
 use compliance_jobs::{AccountingCalendar, CodeTotals, DatedBooks, Posted, sum_by_code};
 use controls_state::compliance::Period;
+use controls_state::compliance::default_codes::chart_entry;
 use evidence::record::SubjectKind;
 use history::{Filter, Order};
 use jiff::civil::Date;
@@ -402,9 +403,8 @@ impl Reads {
             totals
         }));
         let controls = self.node.controls();
-        let mut chart = controls.compliance().chart_at(cuts[1].time.0).iter();
-        let is_result =
-            chart.any(|it| it.code == account.code.0 && matches!(&*it.account_type, "income" | "expense"));
+        let entry = chart_entry(controls.compliance().chart_at(cuts[1].time.0), account.code.0);
+        let is_result = entry.is_some_and(|it| matches!(&*it.account_type, "income" | "expense"));
         let earlier_years = totals.get(2).copied().filter(|_| is_result).unwrap_or_default();
         let [opening, closing] = [totals[0], totals[1]].map(|it| Posted {
             debits: it.debits.saturating_sub(earlier_years.debits),

@@ -41,7 +41,9 @@ pub use monitoring::BookedText;
 pub use names::{default_field_of, names_somebody_new};
 pub use periods::{ClosedLedger, ClosedLine, DatedFigures};
 pub use rescreen::FINDINGS_PER_COMMAND;
-pub use screener::{Evidence, ListUpdate, PreparedUpdate, Screener, Subject, SubjectText, summarize_list};
+pub use screener::{
+    Evidence, ListUpdate, PreparedUpdate, Screener, Subject, SubjectText, summarize_list, with_birth_date,
+};
 pub use seal_checks::SealStatus;
 
 use controls_state::Action;

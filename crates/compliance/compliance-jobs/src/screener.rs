@@ -11,6 +11,7 @@ mod scope;
 mod search;
 mod updates;
 
+pub use births::with_birth_date;
 pub(crate) use lanes::Lanes;
 pub(crate) use loading::Tables;
 pub(crate) use scope::compact;

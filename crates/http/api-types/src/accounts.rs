@@ -11,6 +11,13 @@ use serde_json::Value;
 /// The most aliases of one account.
 pub const ALIASES_MAX: usize = 8;
 
+/// The result for an id whose account has another name or other aliases.
+pub const DIFFERENT_NAME: &str = "exists_with_different_name";
+/// The result for an id whose account has another number.
+pub const DIFFERENT_NUMBER: &str = "exists_with_different_account_number";
+/// The result for an id whose account has another overdraft limit.
+pub const DIFFERENT_OVERDRAFT_LIMIT: &str = "exists_with_different_overdraft_limit";
+
 /// What the four totals of an account amount to.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NetBalance {
@@ -229,17 +236,53 @@ pub struct CreateAccounts {
     pub accounts: Vec<NewAccount>,
 }
 
-/// An account to be created.
+named_enum! {
+    /// What an account is for.
+    AccountKind {
+        Customer = "customer",
+        Asset = "asset",
+        Liability = "liability",
+        Equity = "equity",
+        Income = "income",
+        Expense = "expense",
+    }
+}
+
+/// An account to be created. It needs a `currency` or a `ledger`.
 #[derive(Clone, Debug, Default, Serialize, JsonSchema)]
 #[schemars(deny_unknown_fields)]
 pub struct NewAccount {
-    /// Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
+    /// Must not be 0 or 2^128 - 1. Default: derived from the Idempotency-Key. Without either, a retry opens another account.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<Id>,
-    /// The account's ledger; must not be 0. Each ledger holds one currency or asset.
-    pub ledger: u32,
-    /// A user-defined chart of accounts code; must not be 0.
-    pub code: u16,
+    /// Selects the ledger with this currency, such as EUR. A currency of ISO 4217 gets its ledger on first use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub currency: Option<ShortText>,
+    /// Stands for a default code, and adds its flags: a customer cannot be overdrawn beyond the limit, and neither can an asset or an
+    /// expense be negative. Default: `customer`, unless a `code` is given.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<AccountKind>,
+    /// At most 140 characters. Stored encrypted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<AccountName>,
+    /// At most 8 further search terms of up to 70 characters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub aliases: Option<List<Alias, ALIASES_MAX>>,
+    /// A permanent IBAN, whose check digits are verified, or another number, optionally as `SCHEME:ID`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account_number: Option<ShortText>,
+    /// Your id of the account's owner. It is stored as `user_data_128`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub customer: Option<Id>,
+    /// How far a customer may be overdrawn. It needs the permission `compliance`, and is refused while approval is on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overdraft_limit: Option<MinorUnits>,
+    /// The account's ledger, instead of `currency`; must not be 0. Each ledger holds one currency or asset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ledger: Option<u32>,
+    /// A user-defined chart of accounts code; must not be 0. Default: that of the `kind`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code: Option<u16>,
     /// Flags that control the account's behaviour.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<names::AccountFlag>")]
@@ -284,7 +327,7 @@ pub struct AccountResults {
 /// The result of creating one account.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AccountResult {
-    /// The id derived from the Idempotency-Key.
+    /// The id, unless the request chose it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<Decimal>,
     /// The result code. `created` and `exists` both mean that the account exists as requested.

@@ -23,7 +23,7 @@ pub(crate) struct AccountFacts {
 }
 
 impl AccountFacts {
-    fn from_account(account: &Account, has_metadata: bool) -> Self {
+    pub(crate) fn from_account(account: &Account, has_metadata: bool) -> Self {
         Self {
             ledger: account.ledger.0,
             owner: account.user_data_128,

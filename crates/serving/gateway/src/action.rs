@@ -211,6 +211,14 @@ pub const CREATE_TRANSACTION: Action = Action::new(Permission::Post, "createTran
     .equivalent_to(&CREATE_TRANSFERS);
 pub const DESCRIBE_LEDGER: Action =
     Action::new(Permission::ManageAccounts, "describeLedger").with_targets(&[Target::Ledger]);
+/// This and the next two also decide who may open an account with that part.
+pub const DESCRIBE_ACCOUNT: Action = Action::new(Permission::ManageAccounts, "describeAccount")
+    .with_targets(ACCOUNTS)
+    .equivalent_to(&CREATE_ACCOUNTS);
+pub const SET_ACCOUNT_NUMBER: Action = Action::new(Permission::ManageAccounts, "setAccountNumber")
+    .with_targets(ACCOUNTS)
+    .equivalent_to(&CREATE_ACCOUNTS);
+pub const SET_OVERDRAFT: Action = Action::new(Permission::Compliance, "setOverdraft");
 pub const SUBMIT: Action = Action {
     stream_actions: &[CREATE_TRANSFERS, CREATE_ACCOUNTS, DESCRIBE_LEDGER],
     ..Action::new(Permission::Post, "submit").with_targets(TRANSFERS)

@@ -74,6 +74,13 @@ pub(crate) struct PendingRelease {
     notes: Arc<DurabilityNotes>,
 }
 
+impl PendingRelease {
+    /// For a write that also stores documents or changes the controls.
+    pub(crate) fn cover_documents(&mut self) {
+        self.need = self.need.max(Need::RegionIfPaired);
+    }
+}
+
 /// The strongest need among these ledgers. Ledger 0 stands for one that is not known.
 fn need_of_ledgers(settings: &LedgerDurabilities, ledgers: impl IntoIterator<Item = LedgerId>) -> Need {
     let default = LedgerDurability::DEFAULT.need();

@@ -6,6 +6,7 @@ use crate::authenticator::Authenticator;
 use crate::authorizer::Authorizer;
 use crate::durability::{DurabilityCache, PendingRelease};
 use crate::login::LoginService;
+use crate::writes::account_openings::locks::PartLocks;
 use crate::{Action, AuthError, Caller, Identity, OutboundConfig, Request};
 use access_state::Access;
 use ledger::{ActorId, Height, LedgerId, TimestampNs};
@@ -52,6 +53,7 @@ pub struct Enforcer {
     pub(crate) privacy: Arc<privacy::Service>,
     /// Held while privacy is turned on, because a second key set would replace the first.
     pub(crate) enabling_privacy: tokio::sync::Mutex<()>,
+    pub(crate) part_locks: PartLocks,
     /// The card numbers that were stored, and those that were refused.
     pub(crate) card_numbers_found: [AtomicU64; 2],
     pub(crate) read_flushes: Arc<crate::read_flushes::ReadFlushes>,
@@ -91,6 +93,7 @@ impl Enforcer {
             )),
             privacy: Arc::new(privacy::Service::new(node.clone())),
             enabling_privacy: Default::default(),
+            part_locks: PartLocks::default(),
             card_numbers_found: Default::default(),
             read_flushes: Arc::default(),
             pending_failures: Mutex::new(crate::control_failures::PendingFailures::load(node.directory())),
@@ -306,7 +309,10 @@ impl Enforcer {
     ) -> Result<QueuedWrite, AuthError> {
         self.make_erasable(&mut body)?;
         self.note_subjects(request, &body);
-        let release = self.admit_write(request.caller, &body, ledgers)?;
+        let mut release = self.admit_write(request.caller, &body, ledgers)?;
+        if let (Some(release), Some(_)) = (&mut release, &preconditions.account_parts) {
+            release.cover_documents();
+        }
         // One batch of an import is not a useful proposal, because the rest of its file would not follow.
         if preconditions.proposer.is_none() && preconditions.import_lock_holder.is_none() {
             preconditions.proposer = self.proposer(request.caller);

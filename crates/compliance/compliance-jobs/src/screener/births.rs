@@ -46,16 +46,26 @@ fn date_of(json: &[u8], party: &str) -> Option<BirthDate> {
     })
 }
 
+/// Adds the date of birth in a new account's metadata to its label, because screening cannot look the account up yet.
+#[must_use]
+pub fn with_birth_date(mut label: Value, metadata: Option<&str>) -> Value {
+    let metadata: Value = serde_json::from_str(metadata.unwrap_or_default()).unwrap_or_default();
+    if let [date] = dates_in(&metadata, "")[..] {
+        label["date_of_birth"] = date.into();
+    }
+    label
+}
+
 /// The dates of the flagged holders. A new account's is in its request, and an account that cannot be read has none.
 pub(super) async fn of_holders(node: &Node, flagged: &[Flagged]) -> HashMap<u128, BirthDate> {
     let mut dates = HashMap::default();
     for it in flagged {
         if let Target::Holder(id) = it.target {
-            // Of two requests for one id, it is unknown which will open the account.
+            // Of two requests for one id, it is unknown which will open the account, so their dates must agree.
             let date = date_of(&it.json, "");
             dates
                 .entry(AccountId(id))
-                .and_modify(|known| *known = None)
+                .and_modify(|known| *known = known.filter(|it| Some(*it) == date))
                 .or_insert(date);
         }
     }

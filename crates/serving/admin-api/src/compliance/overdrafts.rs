@@ -12,13 +12,13 @@ use api::service::state::ApiState;
 use api_types::compliance::overdrafts::{AccountOverdraft, SetOverdraft};
 use api_types::values::Decimal;
 use controls_state::compliance::{ComplianceAction, ComplianceSetting};
-use gateway::Permission;
+use gateway::action;
 use ledger::{AccountFlags, AccountId};
 
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
-        Operation::new(Writer, Permission::Compliance, "setOverdraft", "Set an account's overdraft limit. While approval is on, only raising it needs approval.")
+        Operation::from_action(Writer, action::SET_OVERDRAFT, "Set an account's overdraft limit. While approval is on, only raising it needs approval.")
             .changes_state()
             .rest(RestBinding::new("PUT", "/v1/accounts/{id}/overdraft")
                 .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["AccountId"]).error_statuses(&[404, 422]))

@@ -2,13 +2,14 @@
 
 use crate::error::{ApiError, ErrorLocation, error_response, is_grpc};
 use crate::operations::{Operation, RequiredShard};
-use crate::service::call::RequestContext;
-use crate::service::cluster::{ForwardedTo, no_writer_error, prepare_forwarding};
+use crate::service::call::{Call, RequestContext};
+use crate::service::cluster::{FORWARDED_BY, ForwardedTo, no_writer_error, prepare_forwarding};
 use crate::service::shard_calls::names_all_shards;
 use crate::service::stages::{self, Stage};
 use crate::service::state::ApiState;
+use axum::body::{Body, Bytes};
 use axum::extract::Request;
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 use axum::middleware::Next;
 use axum::response::Response;
 use gateway::{Caller, Identity, Permission};
@@ -152,6 +153,32 @@ impl ApiState {
             Err(TransportError::NotDelivered) => Err(ApiError::ShardUnavailable(shard.0)),
             Err(TransportError::ResponseLost) => Err(ApiError::ResponseLost),
         }
+    }
+
+    /// Forwards a request whose body has shown that only shard 0 can serve it.
+    pub(crate) async fn post_to_first_shard(
+        &self,
+        call: &Call,
+        uri: Uri,
+        mut headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<Response, ApiError> {
+        if headers.remove(SHARD).is_some() && headers.contains_key(FROM_SHARD) {
+            let detail = "must be 0 or omitted, because shard 0 serves this request";
+            return Err(ApiError::invalid_field(ErrorLocation::Header(SHARD), detail));
+        }
+        // The node that receives it may have to pass it to its own writer.
+        headers.remove(FORWARDED_BY);
+        let mut request = Request::new(Body::from(body));
+        *request.method_mut() = Method::POST;
+        *request.uri_mut() = uri;
+        *request.headers_mut() = headers;
+        let context = RequestContext {
+            operation: Some(call.operation),
+            caller: call.caller.clone(),
+            trace: call.trace,
+        };
+        self.forward_to_shard(ShardId::FIRST, &context, request).await
     }
 
     /// Runs the rest of the request on the shard that must serve it.

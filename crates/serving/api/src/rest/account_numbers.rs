@@ -3,6 +3,7 @@
 use crate::error::ApiError;
 use crate::operations::RequiredNode::{Reader, Writer};
 use crate::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
+use crate::rest::body::Path;
 use crate::rest::endpoint::Endpoint;
 use crate::rest::input::Input;
 use crate::rest::params;
@@ -21,8 +22,8 @@ use payment_model::{AccountNumber, AccountRef, NUMBERS_PER_CALL_MAX, NumberState
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
-        Operation::new(Writer, Permission::ManageAccounts, "setAccountNumber", "Give an account its permanent IBAN or number.")
-            .with_targets(action::ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state()
+        Operation::from_action(Writer, action::SET_ACCOUNT_NUMBER, "Give an account its permanent IBAN or number.")
+            .changes_state()
             .rest(RestBinding::new("PUT", "/v1/accounts/{id}/number")
                 .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["AccountId"]).error_statuses(&[404, 409, 422]))
             .handler(set_number),
@@ -37,6 +38,14 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
+/// Parses a number that an account is to get.
+pub(super) fn parse_number(text: &str, path: &Path<'_>) -> Result<AccountRef, ApiError> {
+    if text.contains(char::is_control) {
+        return Err(path.invalid("must not contain control characters"));
+    }
+    AccountRef::parse(text).map_err(|error| path.invalid(error.to_string()))
+}
+
 async fn set_number(
     state: ApiState,
     call: Call,
@@ -44,14 +53,7 @@ async fn set_number(
 ) -> RestResult<AccountNumberSet> {
     let id = AccountId(params::path_id(&input.path_value)?);
     let SetAccountNumber { account_number } = input.read(&state, &call).await?.parse()?;
-    if account_number.0.contains(char::is_control) {
-        return Err(ApiError::invalid_body_field(
-            "account_number",
-            "must not contain control characters",
-        ));
-    }
-    let number = AccountRef::parse(&account_number.0)
-        .map_err(|error| ApiError::invalid_body_field("account_number", error.to_string()))?;
+    let number = parse_number(&account_number.0, &Path::Key(&Path::Root, "account_number"))?;
     match state
         .gateway
         .writes
@@ -64,6 +66,7 @@ async fn set_number(
         Err(NumberRefusal::AccountNotFound) => Err(ApiError::AccountNotFound),
         Err(refusal) => Err(ApiError::NumberRefused {
             result: refusal.name(),
+            pointer: None,
         }),
     }
 }

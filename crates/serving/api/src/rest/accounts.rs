@@ -31,8 +31,8 @@ const SERIES_SPAN_DEFAULT_NS: u64 = 30 * 86_400 * 1_000_000_000;
 #[rustfmt::skip]
 pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
-        Operation::new(Writer, Permission::ManageAccounts, "describeAccount", "Replace an account's name and aliases.")
-            .with_targets(action::ACCOUNTS).equivalent_to(&action::CREATE_ACCOUNTS).changes_state()
+        Operation::from_action(Writer, action::DESCRIBE_ACCOUNT, "Replace an account's name and aliases.")
+            .changes_state()
             .rest(RestBinding::new("PUT", "/v1/accounts/{id}/label")
                 .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["AccountId"]).error_statuses(&[404, 422]))
             .handler(describe_account),
@@ -57,7 +57,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-fn label(name: Option<AccountName>, aliases: Option<List<Alias, ALIASES_MAX>>) -> AccountLabel {
+pub(super) fn label(name: Option<AccountName>, aliases: Option<List<Alias, ALIASES_MAX>>) -> AccountLabel {
     let aliases: Vec<String> = aliases.map(List::collect).unwrap_or_default();
     AccountLabel {
         name: name.map(|name| name.0.trim().to_owned()).unwrap_or_default(),

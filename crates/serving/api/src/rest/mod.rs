@@ -3,6 +3,7 @@
 //! On the batch path, `requests` parses the JSON bodies by hand. Other bodies are types that derive their parser and their schema.
 
 mod account_numbers;
+mod account_openings;
 mod accounts;
 mod batches;
 pub mod body;

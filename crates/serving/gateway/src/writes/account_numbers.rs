@@ -10,6 +10,7 @@ use node::replay::StepResult;
 use node::{RequestBody, SubmitError};
 use payment_model::{AccountNumber, AccountRef, account_names, is_opened_by_import};
 use records::NumberEntry;
+use std::collections::BTreeSet;
 
 /// Why an account was not given a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +36,17 @@ impl NumberRefusal {
     }
 }
 
+/// What giving an account a number takes.
+pub(crate) enum NumberPlan {
+    /// Nothing: the account has the number, or cannot get it.
+    Settled(Result<(), NumberRefusal>),
+    /// The entry must be stored, unless an account has the id `twin`, which derives from the number.
+    Store {
+        entry: NumberEntry,
+        twin: Option<AccountId>,
+    },
+}
+
 impl Writes {
     /// Gives an account its number, permanently. Repeating a successful call succeeds.
     #[boxed]
@@ -47,8 +59,7 @@ impl Writes {
         if self.first_unmanageable(request, vec![id]).await?.is_some() || self.node.is_erased(id) {
             return Ok(Err(NumberRefusal::AccountNotFound));
         }
-        let text = number.to_string();
-        self.check_for_card_number("account_number", &text)?;
+        self.check_for_card_number("account_number", &number.to_string())?;
         let Some(view) = self
             .await_read(request.deadline, self.node.accounts(vec![id]))
             .await?
@@ -60,10 +71,34 @@ impl Writes {
         let Some(currency) = currencies.get(&view.account.ledger.0) else {
             return Ok(Err(NumberRefusal::LedgerHasNoCurrency));
         };
-        let derived = AccountNumber::new(number, currency).derived_id();
-        let hash = self.node.account_number_hasher()(derived);
+        let in_currency = AccountNumber::new(number, currency);
+        let contested = BTreeSet::from([id.0, self.number_hash(&in_currency)]);
+        let _held = self.part_locks.acquire(contested, request.deadline).await?;
+        let (entry, twin) = match self.plan_number(id, &view.metadata.unwrap_or_default(), &in_currency)? {
+            NumberPlan::Settled(outcome) => return Ok(outcome),
+            NumberPlan::Store { entry, twin } => (entry, twin),
+        };
+        let difference = self.foreign_number(id, number)?;
+        let write = self.put_number_without_twin(request, entry, twin);
+        self.with_second_person(request, ChangeKind::AccountNumber, difference, write)
+            .await
+    }
+
+    /// The key of a number in the directory.
+    pub(crate) fn number_hash(&self, number: &AccountNumber) -> u128 {
+        self.node.account_number_hasher()(number.derived_id())
+    }
+
+    /// Decides from the directory, and from the account's `metadata`, whether the account may get a number.
+    pub(crate) fn plan_number(
+        &self,
+        id: AccountId,
+        metadata: &[u8],
+        number: &AccountNumber,
+    ) -> Result<NumberPlan, AuthError> {
+        let (derived, hash) = (number.derived_id(), self.number_hash(number));
         if let Some(outcome) = self.stored_number_outcome(id, hash) {
-            return Ok(outcome);
+            return Ok(NumberPlan::Settled(outcome));
         }
         if [hash, derived.0]
             .iter()
@@ -72,27 +107,29 @@ impl Writes {
             return Err(SubmitError::AwaitsReplay.into());
         }
         let twin = (derived != id).then_some(derived);
-        if twin.is_some() && account_names::is_derived(id, currency, &view.metadata.unwrap_or_default()) {
-            return Ok(Err(NumberRefusal::HasOtherNumber));
+        if twin.is_some() && account_names::is_derived(id, &number.currency, metadata) {
+            return Ok(NumberPlan::Settled(Err(NumberRefusal::HasOtherNumber)));
         }
         let entry = NumberEntry {
             account: id,
             hash,
-            number: self.node.encrypt_account_number(&text),
+            number: self.node.encrypt_account_number(&number.account.to_string()),
         };
-        let difference = self.foreign_number(id, number)?;
-        let write = self.put_number_without_twin(request, entry, twin);
-        self.with_second_person(request, ChangeKind::AccountNumber, difference, write)
-            .await
+        Ok(NumberPlan::Store { entry, twin })
     }
 
-    /// Describes the assignment of a number that the mapping does not call the bank's own.
-    fn foreign_number(&self, id: AccountId, number: &AccountRef) -> Result<Option<Difference>, AuthError> {
+    /// Whether approval is on, and a mapping exists that does not call the number the bank's own.
+    pub(crate) fn number_needs_approval(&self, number: &AccountRef) -> Result<bool, AuthError> {
         if !self.node.is_approval_enabled() {
-            return Ok(None);
+            return Ok(false);
         }
         let mapping = self.parsed_mapping()?;
-        if mapping.is_none_or(|parsed| parsed.is_ok_and(|it| it.is_own(number))) {
+        Ok(mapping.is_some_and(|parsed| !parsed.is_ok_and(|it| it.is_own(number))))
+    }
+
+    /// Describes the assignment of a number that needs approval.
+    fn foreign_number(&self, id: AccountId, number: &AccountRef) -> Result<Option<Difference>, AuthError> {
+        if !self.number_needs_approval(number)? {
             return Ok(None);
         }
         Ok(Some(Difference {

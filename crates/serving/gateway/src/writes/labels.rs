@@ -9,7 +9,7 @@ use evidence::record::SubjectKind;
 use ledger::AccountId;
 use node::{Node, Preconditions, ReadError, SubmitError};
 use payment_model::AccountRef;
-use records::{Collection, Document};
+use records::{Collection, Document, PutDocument};
 use serde::{Deserialize, Serialize};
 
 /// An account's name and aliases. Its JSON form is stored in the journal.
@@ -81,18 +81,10 @@ impl Writes {
         if let Some(index) = self.first_unmanageable(request, ids).await? {
             return Ok(Err(index));
         }
-        for (_, label) in labels {
-            self.check_for_card_number("name", &label.name)?;
-            label
-                .aliases
-                .iter()
-                .try_for_each(|alias| self.check_for_card_number("aliases", alias))?;
+        let mut documents = Vec::new();
+        for (id, label) in labels {
+            documents.push(self.label_document(*id, label)?);
         }
-        let documents = labels.iter().map(|(id, label)| {
-            let json = serde_json::to_vec(label).expect("strings serialize to JSON");
-            self.document(Collection::AccountLabels, id.0, &json)
-        });
-        let documents = Vec::from_iter(documents);
         loop {
             let controls = self.node.controls();
             let mut conditions = Preconditions::default();
@@ -113,6 +105,20 @@ impl Writes {
                 result => return result.map(Ok),
             }
         }
+    }
+
+    /// Encrypts a label, unless it holds a card number.
+    pub(crate) fn label_document(
+        &self,
+        id: AccountId,
+        label: &AccountLabel,
+    ) -> Result<PutDocument, AuthError> {
+        self.check_for_card_number("name", &label.name)?;
+        for alias in &label.aliases {
+            self.check_for_card_number("aliases", alias)?;
+        }
+        let json = serde_json::to_vec(label).expect("strings serialize to JSON");
+        Ok(self.document(Collection::AccountLabels, id.0, &json))
     }
 
     /// Describes the change if it renames a frozen account. The description covers the whole request, so that it tells its

@@ -7,6 +7,7 @@ use crate::card_number_rule::{Withheld, add_withheld};
 use crate::controls::rules_activation::unexpected_reply;
 use crate::enforcer::QueuedWrite;
 use crate::reads::read_filter::ReadFilter;
+use crate::writes::account_openings::PartsPlan;
 use crate::writes::retried_metadata::RequestMetadata;
 use crate::writes::stated_texts::StatedText;
 use crate::{Action, AuthError, Filtered, Payments, Request, RequestKey, TransferResults, Writes};
@@ -17,6 +18,7 @@ use ledger::{
 };
 use node::{IdempotencyMarkers, NotAcrossShards, Reply, RequestBody, SubmitError};
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Instant;
 use wire::keys::RequestKind;
 
@@ -35,6 +37,8 @@ pub(crate) struct WriteOptions {
     pub import_lock_holder: Option<u128>,
     /// Whether the transfers are refunds.
     pub is_refund: bool,
+    /// What is screened and stored together with new accounts.
+    pub parts_plan: Option<Arc<PartsPlan>>,
 }
 
 /// The result of a [`Write`] of the same kind.
@@ -191,7 +195,7 @@ impl Writes {
         self.filter_result(deadline, reply, restriction).await
     }
 
-    async fn filter_result(
+    pub(crate) async fn filter_result(
         &self,
         deadline: Instant,
         reply: Reply,
@@ -279,7 +283,7 @@ impl Writes {
     }
 
     /// Authorizes a request that is not part of a stream, and waits for its unfiltered result.
-    async fn execute_write(
+    pub(crate) async fn execute_write(
         &self,
         request: Request<'_>,
         write: Write,
@@ -304,6 +308,7 @@ impl Writes {
             markers,
             import_lock_holder: import_lock,
             is_refund,
+            parts_plan: None,
         };
         let Some((key, kind)) = key else {
             return self.execute_write(request, write, options_with(None)).await;
@@ -311,7 +316,7 @@ impl Writes {
         Box::pin(self.execute_keyed_write(request, write, key, kind, options_with)).await
     }
 
-    async fn execute_keyed_write(
+    pub(crate) async fn execute_keyed_write(
         &self,
         request: Request<'_>,
         write: Write,

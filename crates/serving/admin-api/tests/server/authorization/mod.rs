@@ -1,6 +1,7 @@
 //! Every route is subject to the same authorization.
 
 mod account_numbers;
+mod account_openings;
 mod approvals;
 mod audit;
 pub mod bank;

@@ -1,9 +1,10 @@
 //! `shanraq account`: creates and queries accounts on a running node.
 
+use super::account_create::CreateArgs;
 use super::freeze::{FreezeArgs, UnfreezeArgs};
 use crate::output;
 use crate::time_arg::{DayBound, TimeArg};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use api_types::account_numbers::{AccountNumberSet, SetAccountNumber, TwinList};
 use api_types::accounts::StoredAccount;
 use api_types::compliance::overdrafts::{AccountOverdraft, SetOverdraft};
@@ -17,7 +18,7 @@ use cli_client::books::BooksClient;
 use cli_client::grpc::{GrpcClient, RemoteArgs};
 use cli_client::id;
 use cli_client::ledger_lookup::{LedgerArg, ledger_number};
-use ledger::{Account, AccountFlags, AccountId, Code, EVENTS_PER_REQUEST_MAX, LedgerId};
+use ledger::{AccountFlags, EVENTS_PER_REQUEST_MAX};
 use serde_json::json;
 use wire::{convert, v1 as proto};
 
@@ -26,7 +27,7 @@ use wire::{convert, v1 as proto};
 pub struct AccountArgs {
     #[command(flatten)]
     remote: RemoteArgs,
-    /// Selects the account if its number is held in several currencies.
+    /// The currency of a new account. Otherwise it selects the account if its number is held in several currencies.
     #[arg(long, global = true)]
     currency: Option<String>,
     #[command(subcommand)]
@@ -35,21 +36,8 @@ pub struct AccountArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Create an account. Exits with 2 if the ledger rejects it.
-    Create {
-        /// A unique account id of your choice.
-        #[arg(long, value_parser = id::parse)]
-        id: u128,
-        /// The ledger's number or currency.
-        #[arg(long)]
-        ledger: LedgerArg,
-        /// The account's code in your chart of accounts.
-        #[arg(long)]
-        code: u16,
-        /// An account flag, such as debits_must_not_exceed_credits. May be repeated.
-        #[arg(long = "flag")]
-        flags: Vec<String>,
-    },
+    /// Open an account in the given --currency. Exits with 2 if the ledger rejects it.
+    Create(CreateArgs),
     /// Refuse all transfers of an account or its debits, or freeze an amount. Holds can still be voided.
     Freeze(FreezeArgs),
     /// End a freeze. One that an open case causes ends when the case is cleared.
@@ -246,21 +234,7 @@ pub fn run(args: &AccountArgs) -> Result<bool> {
                 .transpose()?;
             output::print(&books()?.balance_series(id_of(id)?, [from, to], *points)?, json).map(|()| true)
         }
-        Action::Create {
-            id,
-            ledger,
-            code,
-            flags,
-        } => {
-            let account = Account {
-                id: AccountId(*id),
-                ledger: LedgerId(ledger.number(&args.remote)?),
-                code: Code(*code),
-                flags: parse_account_flags(flags)?,
-                ..Account::default()
-            };
-            create(&mut connect()?, &account, json)
-        }
+        Action::Create(it) => it.run(&args.remote, args.currency.as_deref()),
         Action::List {
             ledger,
             code,
@@ -303,21 +277,6 @@ fn list_twins(remote: &RemoteArgs) -> Result<bool> {
     let list = AdminClient::new(remote)?.get_as::<TwinList>("/v1/accounts/twins")?;
     let twins: Vec<_> = list.twins.iter().map(|it| json!(it)).collect();
     output::print(&twins, remote.json).map(|()| true)
-}
-
-fn create(remote: &mut GrpcClient, account: &Account, json: bool) -> Result<bool> {
-    let request = proto::CreateAccountsRequest {
-        accounts: vec![convert::account_to_wire(account)],
-    };
-    let reply = remote.call(request, async |client, request| {
-        client.create_accounts(request).await
-    })?;
-    let result = reply.results.first().context("the node returned no result")?;
-    let reply = convert::account_result_from_wire(result)?;
-    let name = reply.result.name();
-    let value = json!({ "result": name, "timestamp": reply.timestamp.to_string() });
-    output::print(&[value], json)?;
-    Ok(["created", "exists"].contains(&name))
 }
 
 /// Prints each page as it arrives, because there may be millions of accounts.
@@ -434,18 +393,4 @@ fn show_balance(remote: &mut GrpcClient, id: u128, at: u64, json: bool) -> Resul
     }
     output::print(&[value], json)?;
     Ok(true)
-}
-
-fn parse_account_flags(names: &[String]) -> Result<AccountFlags> {
-    let mut flags = AccountFlags::empty();
-    for name in names {
-        match AccountFlags::from_name(&name.to_ascii_uppercase()) {
-            Some(flag) => flags |= flag,
-            None => {
-                let known_flags = output::flag_names(AccountFlags::all().iter_names()).join(", ");
-                bail!("--flag: {name:?} is not an account flag; valid flags: {known_flags}")
-            }
-        }
-    }
-    Ok(flags)
 }

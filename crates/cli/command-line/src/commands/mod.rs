@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod account;
+mod account_create;
 pub mod activity;
 pub mod aml;
 pub mod approval;

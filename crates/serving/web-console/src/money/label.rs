@@ -35,7 +35,7 @@ pub(super) fn body(form: &Params) -> DescribeAccount {
 }
 
 /// The body of `setAccountNumber`, if a number was entered.
-pub(super) fn number(form: &Params) -> Option<SetAccountNumber> {
+fn number(form: &Params) -> Option<SetAccountNumber> {
     form.given("account_number").map(|it| SetAccountNumber {
         account_number: it.into(),
     })

@@ -6,8 +6,7 @@ use crate::compliance::monitoring;
 use crate::json::parse_outcome;
 use crate::problem::Problem;
 use crate::visitor::Visitor;
-use api_types::account_numbers::{AccountNumberSet, SetAccountNumber};
-use api_types::accounts::{AccountResults, AccountsDescribed, CreateAccounts, DescribeAccount};
+use api_types::accounts::{AccountResults, CreateAccounts, DIFFERENT_NAME};
 use api_types::compliance::monitoring::{MonitoringStatus, SetMonitoring};
 use api_types::ledgers::{DescribeLedger, DescribeLedgerResult};
 use api_types::queries::Lookup;
@@ -31,8 +30,6 @@ pub(super) enum Change {
     DescribeLedger(u32, DescribeLedger),
     SetMonitoring(Box<SetMonitoring>),
     CreateAccount(CreateAccounts),
-    DescribeAccount(u128, DescribeAccount),
-    SetAccountNumber(u128, SetAccountNumber),
     KeepClosedIfEmpty {
         account: Decimal,
         hold: u128,
@@ -68,8 +65,6 @@ impl Change {
             Self::DescribeLedger(ledger, body) => v.put(&format!("/v1/ledgers/{ledger}"), body).await,
             Self::SetMonitoring(body) => v.put(monitoring::API, body).await,
             Self::CreateAccount(body) => v.post("/v1/accounts", body).await,
-            Self::SetAccountNumber(id, body) => v.put(&format!("/v1/accounts/{id}/number"), body).await,
-            Self::DescribeAccount(id, body) => v.put(&format!("/v1/accounts/{id}/label"), body).await,
             Self::KeepClosedIfEmpty { account, hold } => {
                 return keep_closed_if_empty(v, *account, *hold).await;
             }
@@ -86,8 +81,6 @@ impl Change {
             | Self::VoidTransaction(..)
             | Self::ReverseTransfer(..)
             | Self::ReverseTransaction(..) => return parse_outcome::<Booking>(response).map(drop),
-            Self::SetAccountNumber(..) => return parse_outcome::<AccountNumberSet>(response).map(drop),
-            Self::DescribeAccount(..) => return parse_outcome::<AccountsDescribed>(response).map(drop),
             Self::SetMonitoring(_) => return parse_outcome::<MonitoringStatus>(response).map(drop),
             Self::KeepClosedIfEmpty { .. } => None,
             Self::Transaction(_) => {
@@ -112,6 +105,8 @@ impl Change {
         match result.as_deref() {
             Some("created" | "exists" | "committed" | "already_committed") => Ok(()),
             Some("described" | "unchanged" | "cancelled" | "already_cancelled") => Ok(()),
+            // The visitor went back to open the next customer's account.
+            Some(DIFFERENT_NAME) => Err(refused(DIFFERENT_NAME, true)),
             Some(result) => Err(refused(result, !result.starts_with("exists_with_different"))),
             None => Err(Problem::unreadable_outcome()),
         }

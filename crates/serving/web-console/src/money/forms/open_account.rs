@@ -1,4 +1,4 @@
-//! The form that opens an account, and describes its ledger first if the currency is new.
+//! The form that opens an account. It describes the ledger first if that is new, and ISO 4217 does not define it.
 
 use super::draft::WHOLE_FORM;
 use super::{Change, Check, Draft, MoneyForm, Plan, Subject};
@@ -10,7 +10,7 @@ use crate::problem::{Problem, refusal};
 use crate::ui;
 use crate::visitor::Visitor;
 use api_types::account_numbers::{LookupAccountNumbers, NumberInCurrency, NumberRoutes};
-use api_types::accounts::{AccountPage, CreateAccounts, NewAccount, StoredAccount};
+use api_types::accounts::{AccountPage, CreateAccounts, NewAccount};
 use api_types::compliance::monitoring::{MonitoringStatus, SetMonitoring};
 use api_types::ledgers::{DescribeLedger, Ledger};
 use api_types::queries::Query;
@@ -97,6 +97,17 @@ async fn new_ledger(draft: &mut Draft) -> Option<Ledger> {
     }
 }
 
+/// Whether opening an account in the currency of this new ledger would describe exactly it.
+fn is_standard(draft: &Draft, ledger: &Ledger) -> bool {
+    let standard = payments::iso_currency(&ledger.currency);
+    standard.is_some_and(|it| (u32::from(it.number), it.minor_units) == (ledger.ledger, ledger.scale))
+        && draft
+            .directory
+            .ledgers
+            .iter()
+            .all(|it| it.currency != ledger.currency)
+}
+
 /// The requests that add a new ledger's decision about structuring to the monitoring rules, if those need one.
 async fn monitoring_changes(draft: &mut Draft, ledger: &Ledger) -> Option<Vec<Change>> {
     if draft.get("ledger") != NEW_LEDGER || !draft.v.can("setMonitoringRules") {
@@ -138,22 +149,6 @@ async fn chosen_ledger(draft: &mut Draft) -> Option<Ledger> {
         .or_else(|| draft.reject("ledger", t!(draft.v, "ledgers-empty")))
 }
 
-/// Whether an earlier submission of this form opened an account that now has another name or other aliases. The
-/// ledger does not compare labels, so going back to open the next customer's account would rename the first.
-async fn has_other_label(draft: &mut Draft) -> Option<bool> {
-    let stored: StoredAccount = match draft.v.get_as(&format!("/v1/accounts/{}", draft.get("id"))).await {
-        Ok(account) => account,
-        Err(problem) if problem.status == StatusCode::NOT_FOUND || problem.is_forbidden() => {
-            return Some(false);
-        }
-        Err(problem) => return draft.reject(WHOLE_FORM, problem.message(draft.v.language)),
-    };
-    let is_labeled = stored.name.is_some() || !stored.aliases.is_empty();
-    let is_same = stored.name.as_deref() == draft.params.given("name")
-        && stored.aliases == label::aliases(&draft.params);
-    Some(is_labeled && !is_same)
-}
-
 /// Whether another account in this currency carries the number.
 async fn is_number_taken(draft: &Draft, number: &str, currency: &str) -> Result<bool, Problem> {
     let numbers = vec![NumberInCurrency {
@@ -174,7 +169,7 @@ async fn is_number_taken(draft: &Draft, number: &str, currency: &str) -> Result<
     Ok(holder.0 != draft.id() && !existing.accounts.is_empty())
 }
 
-/// Rejects an invalid or used number before the account is opened.
+/// Reports an invalid or used number at its field, before the confirmation.
 async fn check_number(draft: &mut Draft, ledger: &Ledger) -> Option<()> {
     let number = draft.get("account_number").to_owned();
     if number.is_empty() {
@@ -316,13 +311,6 @@ impl MoneyForm for OpenAccount {
         if label::validity(&draft.params) != [true; 2] {
             return None;
         }
-        if has_other_label(draft).await? {
-            draft.replace_id();
-            return draft.reject(
-                WHOLE_FORM,
-                refusal(draft.v.language, "exists_with_different_label"),
-            );
-        }
         check_number(draft, &ledger).await?;
         let monitoring_changes = monitoring_changes(draft, &ledger).await?;
         let owner = owner(draft).await?;
@@ -333,15 +321,20 @@ impl MoneyForm for OpenAccount {
             _ => &["debits_must_not_exceed_credits"],
         };
         let (v, id, label) = (&draft.v, draft.id(), label::body(&draft.params));
+        let is_new_ledger = draft.directory.ledger(ledger.ledger).is_none();
+        let comes_with_account = is_new_ledger && is_standard(draft, &ledger);
         let account = NewAccount {
             id: Some(Id(id)),
-            ledger: ledger.ledger,
-            code: code?,
-            user_data_128: Some(owner),
+            currency: comes_with_account.then(|| ledger.currency.as_str().into()),
+            ledger: (!comes_with_account).then_some(ledger.ledger),
+            code,
+            name: label.name,
+            aliases: label.aliases,
+            account_number: draft.params.given("account_number").map(Into::into),
+            customer: Some(owner),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
             ..NewAccount::default()
         };
-        let is_new_ledger = draft.directory.ledger(ledger.ledger).is_none();
         let aliases = label::aliases(&draft.params);
         let summary = ui::facts(&[
             (t!(v, "account-name"), ui::user_text(draft.params.given("name"))),
@@ -366,7 +359,7 @@ impl MoneyForm for OpenAccount {
             (t!(v, "money-code"), described_code),
         ]);
         let mut requests = Vec::new();
-        if is_new_ledger {
+        if is_new_ledger && !comes_with_account {
             let description = DescribeLedger {
                 name: Some(ledger.name),
                 currency: Some(ledger.currency),
@@ -377,10 +370,6 @@ impl MoneyForm for OpenAccount {
         requests.push(Change::CreateAccount(CreateAccounts {
             accounts: vec![account],
         }));
-        requests.extend(label::number(&draft.params).map(|body| Change::SetAccountNumber(id, body)));
-        if label.name.is_some() || !aliases.is_empty() {
-            requests.push(Change::DescribeAccount(id, label));
-        }
         // These come last, because they may wait for approval.
         requests.extend(monitoring_changes);
         Some(Plan {

@@ -30,6 +30,7 @@ mod imports;
 mod lists;
 mod login;
 mod lost_responses;
+mod openings;
 mod outbound;
 mod owner;
 use harness::provider;

@@ -4,7 +4,7 @@ use super::Bank;
 use serde_json::json;
 
 /// Has only letters, so that it cannot resemble a card number.
-fn number_of(account: u128) -> String {
+pub(super) fn number_of(account: u128) -> String {
     account
         .to_string()
         .bytes()

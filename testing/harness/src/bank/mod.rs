@@ -14,6 +14,7 @@ mod mishaps;
 pub mod model;
 pub mod money;
 mod monitoring;
+mod openings;
 mod overdrafts;
 pub mod parties;
 mod periods;
@@ -53,7 +54,7 @@ pub const STEPS: &[Step] = steps! {
     add_and_remove_webhook: 1, change_screening: 1, change_privacy: 1, change_staff: 1, keep_the_books: 1,
     structure_deposits: 1, redirect_capture: 2, redirect_by_settings: 1, freeze_customer: 2, release_customer: 1,
     use_up_limit: 1, capture_in_parts: 2, raise_overdraft: 3, lower_overdraft: 2, reconcile: 2,
-    add_ledger: 1, send_card_number: 1,
+    add_ledger: 1, send_card_number: 1, open_in_one_call: 2,
     kill: 2, restore_and_replay: 4, start_from_base_backup: 1,
     step_clock: 1, remove_journal: 1, start_abandoned_directory: 1,
 };
@@ -71,7 +72,7 @@ pub const ROUTINE_STEPS: &[Step] = steps! { pay, refund, hold, schedule, pay_wit
 pub const STATE_CHECKS: &[Step] = steps! {
     check_payments, check_repeats, check_freezes, check_lists, check_revocations, check_limits_and_policies,
     check_approval, check_account_numbers, check_reconciliations, check_parties, check_frozen_customers,
-    check_reviews, check_frozen_amounts, check_overdrafts, check_added_ledgers,
+    check_reviews, check_frozen_amounts, check_overdrafts, check_added_ledgers, check_openings,
 };
 
 /// The checks that read the whole history. Other clients must have stopped.

@@ -80,6 +80,8 @@ pub struct NamedCustomer {
 #[derive(Default)]
 pub struct Model {
     pub customers: Vec<u128>,
+    /// Accounts without money, each with a name and a number.
+    pub opened_in_one_call: Vec<u128>,
     /// Every acknowledged posting, by id.
     pub posted: BTreeMap<u128, Payment>,
     pub open_holds: Vec<Payment>,

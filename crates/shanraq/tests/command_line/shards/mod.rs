@@ -7,6 +7,7 @@ mod health;
 mod imports;
 mod isolation;
 mod money;
+mod openings;
 mod outages;
 mod pins;
 mod recovery;

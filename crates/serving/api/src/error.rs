@@ -105,7 +105,10 @@ pub enum ApiError {
     UnknownAccount { pointer: String },
     /// An account cannot have this number.
     #[error("the account was not given the number: {result}")]
-    NumberRefused { result: &'static str },
+    NumberRefused {
+        result: &'static str,
+        pointer: Option<String>,
+    },
     /// The lock holder named in the request has lost its import locks.
     #[error("the import lost its locks; nothing was done")]
     LockLost,
@@ -659,7 +662,10 @@ impl ApiError {
             }
             Self::TransfersNotAllowed(indexes) => problem.forbidden = Some(indexes.as_slice()),
             Self::UnknownAccount { pointer } => problem.pointer = Some(pointer),
-            Self::NumberRefused { result } => problem.result = Some(*result),
+            Self::NumberRefused { result, pointer } => {
+                problem.result = Some(*result);
+                problem.pointer = pointer.as_deref();
+            }
             Self::ApprovalRequired { proposal, .. } => problem.proposal = proposal.map(|id| id.to_string()),
             Self::RepeatAfterApproval { proposal } => problem.proposal = Some(proposal.to_string()),
             Self::InvalidFile { line, .. } => problem.line = *line,

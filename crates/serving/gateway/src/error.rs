@@ -40,6 +40,12 @@ pub enum AuthError {
     /// The field with this description holds a card number.
     #[error("{0} holds a card number")]
     CardNumber(String),
+    /// The account at this index of a request cannot have its number.
+    #[error("the number was refused with {}", .refusal.name())]
+    NumberRefused {
+        index: usize,
+        refusal: crate::NumberRefusal,
+    },
     /// A header is invalid.
     #[error("{name}: {detail}")]
     InvalidHeader {

@@ -17,6 +17,7 @@
 //! - Sessions, second factors, passkeys and single sign-on: `login/`.
 //! - Invitations and keys: `users.rs`. Privilege escalation: `users/privileges.rs`.
 //! - The stages of a write: `writes/write_path.rs`. Idempotency keys: `writes/idempotency.rs`.
+//! - Opening an account with its name, number and overdraft limit: `writes/account_openings.rs`.
 //! - Captures and adjustments: `writes/held_transactions.rs`. Refunds: `writes/refunds.rs`. `payment-rules` plans them.
 //! - Transactions: `writes/transactions.rs`. Previews: `writes/preview.rs`.
 //! - Screening a request: `name_screening.rs`. Card numbers in text: `customer_text.rs`.

@@ -1,6 +1,7 @@
 //! Everything that clients write to accounts, transfers and ledgers. Start at `write_path`, which lists a write's stages.
 
 pub(crate) mod account_numbers;
+pub(crate) mod account_openings;
 pub(crate) mod accounting_dates;
 pub(crate) mod cancelled_payments;
 pub(crate) mod effects;
@@ -27,6 +28,7 @@ pub(crate) mod unreadable_metadata;
 pub(crate) mod write_path;
 
 pub use account_numbers::NumberRefusal;
+pub use account_openings::{AccountOpening, OpenedAccount};
 pub use follow_up::FollowUp;
 pub use idempotency::{KeyScope, RequestKey};
 pub use journal_entries::{EntryOutcome, JournalEntry};

@@ -88,9 +88,7 @@ impl Service {
         for ids in reconciled.chunks(EVENTS_PER_REQUEST_MAX) {
             candidates.extend(self.node.accounts(ids.to_vec()).await?);
         }
-        let own_entries = compliance
-            .chart()
-            .iter()
+        let own_entries = controls_state::compliance::default_codes::with_defaults(compliance.chart())
             .filter(|it| it.account_type != "liability");
         let own_codes: Vec<Code> = own_entries.map(|it| Code(it.code)).collect();
         for code in own_codes {

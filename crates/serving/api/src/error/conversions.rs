@@ -38,6 +38,10 @@ impl From<AuthError> for ApiError {
             AuthError::InvalidHeader { name, detail } => {
                 Self::invalid_field(ErrorLocation::Header(name), detail)
             }
+            AuthError::NumberRefused { index, refusal } => Self::NumberRefused {
+                result: refusal.name(),
+                pointer: Some(format!("/accounts/{index}/account_number")),
+            },
             AuthError::NotFound(resource) => Self::NotFound(resource),
             AuthError::PlacementRefused(reason) => Self::ShardsRefused(reason),
             AuthError::SeveralLegs => Self::invalid_parameter(

@@ -49,7 +49,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
         Operation::from_action(Writer, action::CREATE_ACCOUNTS, "Create accounts, in order; one result per account.")
             .on_shard(RequiredShard::Any).changes_state()
-            .rest(RestBinding::new("POST", "/v1/accounts").parameters(&["IdempotencyKey"]).error_statuses(&[422]))
+            .rest(RestBinding::new("POST", "/v1/accounts").parameters(&["IdempotencyKey"]).error_statuses(&[409, 422]))
             .grpc("CreateAccounts")
             .handler(create_accounts),
         Operation::from_action(Writer, action::CREATE_TRANSFERS, "Create transfers, in order; one result per transfer.")
@@ -145,7 +145,13 @@ async fn create_accounts(
     mut input: Input<CreateAccounts>,
 ) -> RestResult<AccountResults> {
     let body = input.read(&state, &call).await?;
-    let mut batch = requests::parse_accounts(&body.bytes)?;
+    let (mut batch, is_opening) = requests::parse_accounts(&body.bytes)?;
+    if is_opening || !batch.indexes_without_id.is_empty() && !input.headers.contains_key("idempotency-key") {
+        return Box::pin(super::account_openings::open(
+            state, call, input, body.bytes, batch,
+        ))
+        .await;
+    }
     let kind_and_count = (RequestKind::Accounts, batch.events.len());
     let key = state.request_key(&call, &input.headers, kind_and_count).await?;
     let ids = fill_ids(

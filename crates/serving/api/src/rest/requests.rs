@@ -12,8 +12,11 @@ use ledger::{
 };
 use wire::flags;
 
+/// The position of the first field of an account that the ledger does not store as it is.
+const FIRST_OPENING_FIELD: usize = 13;
+
 /// Fields of an account.
-pub const ACCOUNT_FIELDS: [&str; 13] = [
+pub const ACCOUNT_FIELDS: [&str; 20] = [
     "id",
     "debits_pending",
     "debits_posted",
@@ -27,6 +30,13 @@ pub const ACCOUNT_FIELDS: [&str; 13] = [
     "flags",
     "timestamp",
     "metadata",
+    "currency",
+    "kind",
+    "name",
+    "aliases",
+    "account_number",
+    "customer",
+    "overdraft_limit",
 ];
 
 /// Fields of a transfer.
@@ -295,9 +305,14 @@ fn parse_batch<'a, const N: usize, E>(
     Ok(batch)
 }
 
-/// `{"accounts": […]}`
-pub fn parse_accounts(body: &[u8]) -> Result<Batch<Account>, ApiError> {
-    parse_batch(body, "accounts", &ACCOUNT_FIELDS, |fields| {
+/// `{"accounts": […]}`, and whether it lacks a code or has fields that only `account_openings` reads.
+pub fn parse_accounts(body: &[u8]) -> Result<(Batch<Account>, bool), ApiError> {
+    let is_opening = std::cell::Cell::new(false);
+    let batch = parse_batch(body, "accounts", &ACCOUNT_FIELDS, |fields| {
+        if fields.values[FIRST_OPENING_FIELD..].iter().any(Option::is_some) || fields.value("code").is_none()
+        {
+            is_opening.set(true);
+        }
         Ok(Account {
             id: AccountId(fields.id("id")?),
             balances: Balances {
@@ -318,7 +333,8 @@ pub fn parse_accounts(body: &[u8]) -> Result<Batch<Account>, ApiError> {
             ),
             timestamp: fields.import_timestamp()?,
         })
-    })
+    })?;
+    Ok((batch, is_opening.get()))
 }
 
 /// `{"transfers": […]}`

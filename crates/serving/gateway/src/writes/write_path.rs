@@ -249,6 +249,11 @@ impl<'a> Admission<'a> {
 
     /// Searches the sanctions lists. The sequencer refuses what was hit.
     async fn screen(&mut self) -> Result<(), AuthError> {
+        if let Some(plan) = &self.options.parts_plan {
+            let Self { writes, request, .. } = *self;
+            return Box::pin(writes.screen_with_parts(request, &self.write, plan, &mut self.preconditions))
+                .await;
+        }
         if self.writes.node.is_screening_on() {
             let screened = self
                 .writes
@@ -298,6 +303,7 @@ impl<'a> Admission<'a> {
             markers,
             import_lock_holder,
             is_refund,
+            ..
         } = self.options;
         let may_wait = self.may_wait();
         let preconditions = Preconditions {
@@ -329,7 +335,8 @@ impl<'a> Admission<'a> {
             }
             match reply {
                 Err(error @ AuthError::Submit(SubmitError::PreconditionFailed)) if may_repeat => {
-                    return self.write.unused_ids().is_empty().then_some(None).ok_or(error);
+                    let has_plan = !self.write.unused_ids().is_empty() || self.options.parts_plan.is_some();
+                    return (!has_plan).then_some(None).ok_or(error);
                 }
                 Err(error) if may_wait => return Err(without_reason(error)),
                 reply => Progress::Done(reply?),

@@ -126,7 +126,7 @@ fn every_id_field_accepts_a_uuid() {
     assert_eq!(parsed_ids, [id; 5]);
     let body = format!(r#"{{"accounts":[{{"id":"{uuid}"}}]}}"#);
     assert_eq!(
-        parse_accounts(body.as_bytes()).unwrap().events[0].id,
+        parse_accounts(body.as_bytes()).unwrap().0.events[0].id,
         AccountId(id)
     );
     assert_eq!(

@@ -5,8 +5,10 @@
 
 mod iban;
 mod normalize;
+mod shapes;
 
 pub use iban::{make_iban, parse_iban};
+pub use shapes::{Label, check_account_number, check_bank_code};
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -73,10 +75,9 @@ impl AccountRef {
         if id.chars().count() > 70 || scheme.chars().count() > 35 {
             return Err(IdentError::TooLong);
         }
-        let has_other_scheme = !matches!(scheme.to_ascii_uppercase().as_str(), "" | "BBAN");
         if scheme.eq_ignore_ascii_case("IBAN")
             || begins_with_iban(id)
-            || iban::resembles_iban(id, has_other_scheme)
+            || iban::resembles_iban(id, names_other_scheme(scheme))
         {
             return parse_iban(id).map(Self::Iban);
         }
@@ -86,6 +87,10 @@ impl AccountRef {
             id: id.to_owned(),
         })
     }
+}
+
+fn names_other_scheme(scheme: &str) -> bool {
+    !scheme.is_empty() && !scheme.eq_ignore_ascii_case("BBAN")
 }
 
 /// Whether the text is prefixed with the word "IBAN".
@@ -161,6 +166,12 @@ fn looks_like_iban(text: &str) -> bool {
         && bytes[2..4].iter().all(u8::is_ascii_digit)
 }
 
+fn is_well_formed_bic(bytes: &[u8]) -> bool {
+    matches!(bytes.len(), 8 | 11)
+        && bytes.iter().all(u8::is_ascii_alphanumeric)
+        && bytes[4..6].iter().all(u8::is_ascii_uppercase)
+}
+
 /// Converts a BIC to upper case and validates its format: four alphanumerics, two letters, two alphanumerics,
 /// and optionally three more.
 ///
@@ -173,11 +184,7 @@ pub fn parse_bic(text: &str) -> Result<String, IdentError> {
     if bic.is_empty() {
         return Err(IdentError::Empty);
     }
-    let bytes = bic.as_bytes();
-    let is_well_formed = matches!(bytes.len(), 8 | 11)
-        && bytes.iter().all(u8::is_ascii_alphanumeric)
-        && bytes[4..6].iter().all(u8::is_ascii_uppercase);
-    if is_well_formed {
+    if is_well_formed_bic(bic.as_bytes()) {
         return Ok(bic);
     }
     let non_latin = bic

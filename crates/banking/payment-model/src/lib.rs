@@ -5,7 +5,7 @@
 //!
 //! # File map
 //!
-//! - Payments: `payment.rs`. Reason codes: `outcome.rs`.
+//! - The parties and attributes of any payment: `details.rs`. A file's payments: `payment.rs`. Reason codes: `outcome.rs`.
 //! - Account numbers: `identifiers/iban.rs`. Currencies: `iso4217.rs`.
 //! - The mapping file: `mapping/file.rs`. Its CSV columns: `mapping/csv.rs`. Resolving accounts:
 //!   `mapping.rs`.
@@ -13,6 +13,7 @@
 pub mod account_names;
 pub mod calendar;
 mod confirmation;
+pub mod details;
 pub mod directory;
 mod error;
 pub mod identifiers;

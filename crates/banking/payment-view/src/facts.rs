@@ -1,10 +1,12 @@
 //! Combines a transfer's own text with what it inherits.
 
 use crate::ancestry::Pairing;
-use crate::party::text;
+use crate::party::completed_by;
+use crate::spellings::role_of_key;
 use crate::{Ancestry, Fields, Member, Party, Role, Source, StatedPayment};
 use ledger::{TransferFlags, TransferId};
 use node::TransferView;
+use payment_model::details::PaymentDetails;
 use serde_json::{Map, Value};
 
 /// What a transfer is for, and between whom.
@@ -19,8 +21,8 @@ pub struct PaymentFacts {
     pub inherited_metadata: Map<String, Value>,
     /// The text for people. It may have several lines.
     pub description: Option<String>,
-    pub debtor: Party,
-    pub creditor: Party,
+    /// What the transfer states or inherits. The holders of its accounts complete the parties.
+    pub details: PaymentDetails,
     /// Whether the transfer's transaction debits several accounts and credits several. Its two accounts were then paired by
     /// position, so neither holder is the other's counterparty, and only stated parties are shown. This is assumed
     /// while the transaction cannot be read.
@@ -52,28 +54,28 @@ impl Ancestry {
             .contains(TransferFlags::VOID_PENDING_TRANSFER);
         for source in &sources {
             if is_void && source.view.row.transfer.id == member.transfer.pending_id {
-                fields.0.retain(|key, _| Role::of_key(key).is_none());
-                inherited_metadata.retain(|key, _| Role::of_key(key).is_none());
+                fields.0.retain(|key, _| role_of_key(key).is_none());
+                inherited_metadata.retain(|key, _| role_of_key(key).is_none());
             }
             let Fields(inherited) = fields.inherited_from(offered_fields(source));
             inherited_metadata.extend(inherited.clone());
             fields.0.extend(inherited);
         }
         let pairing = self.pairing(&member);
-        let party = |role: Role| match fields.party(role) {
-            stated if pairing != Pairing::Stated => stated,
-            stated => stated.completed_by(&holders[role as usize]),
-        };
+        let mut details = fields.details();
+        if pairing == Pairing::Stated {
+            for role in Role::ALL {
+                let party = details.party_mut(role);
+                *party = completed_by(party.take().unwrap_or_default(), &holders[role as usize]).if_stated();
+            }
+        }
         PaymentFacts {
             refund_of: self.refund_of(&member),
             renewal_of: self.renewal_of(&member),
             inherited_reference: sources.iter().find_map(|it| it.view.reference.clone()),
             inherited_metadata,
-            description: ["remittance", "description"]
-                .iter()
-                .find_map(|key| lines(fields.0.get(*key)?)),
-            debtor: party(Role::Debtor),
-            creditor: party(Role::Creditor),
+            description: fields.description(),
+            details,
             is_pooled: pairing != Pairing::Stated,
             holders,
             is_incomplete: self.is_unreached(&member) || pairing == Pairing::Unknown,
@@ -121,15 +123,5 @@ fn offered_fields(source: &Source<'_>) -> Fields {
         fields.for_refund()
     } else {
         fields
-    }
-}
-
-fn lines(value: &Value) -> Option<String> {
-    match value {
-        Value::Array(lines) => lines
-            .iter()
-            .filter_map(text)
-            .reduce(|all, line| all + "\n" + &line),
-        value => text(value),
     }
 }

@@ -9,16 +9,21 @@
 //! # File map
 //!
 //! - A transfer's transaction, hold and original: `ancestry.rs`. What it inherits: `inheritance.rs`.
-//! - Stated text: `stated.rs`. Parties: `party.rs`. The combined result: `facts.rs`.
+//! - Stated text: `stated.rs`. Writing typed details into it: `details.rs`. The keys that state a party: `spellings.rs`.
+//! - Reading and validating parties: `party.rs`. The combined result: `facts.rs`.
 
 mod ancestry;
+mod details;
 mod facts;
 mod inheritance;
 mod party;
+mod spellings;
 mod stated;
 
 pub use ancestry::{Ancestry, Completeness, Member, Source};
 pub use facts::PaymentFacts;
 pub use inheritance::Fields;
-pub use party::{Party, Role};
+pub use party::InvalidIdentifier;
+pub use payment_model::details::{Party, Role};
+pub use spellings::{spelled_field, spellings};
 pub use stated::StatedPayment;

@@ -1,51 +1,10 @@
 //! Who pays and who is paid, as a payment's text states it.
 
+use crate::spellings::PartyText;
+use payment_model::IdentError;
+use payment_model::details::{Part, Party, Role};
+use payment_model::identifiers::{check_account_number, check_bank_code};
 use serde_json::Value;
-
-/// Which of a payment's two parties is meant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    Debtor,
-    Creditor,
-}
-
-/// Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Party {
-    pub name: Option<String>,
-    /// An IBAN or another account number.
-    pub account_number: Option<String>,
-    /// A BIC or a clearing system's member id.
-    pub bank: Option<String>,
-    pub town: Option<String>,
-    /// As stated, usually a code of ISO 3166.
-    pub country: Option<String>,
-}
-
-impl Role {
-    /// The word with which the party's keys begin.
-    pub(crate) fn word(self) -> &'static str {
-        match self {
-            Self::Debtor => "debtor",
-            Self::Creditor => "creditor",
-        }
-    }
-
-    /// The party that a key describes.
-    pub(crate) fn of_key(key: &str) -> Option<Self> {
-        let word = key.strip_prefix("ultimate_").unwrap_or(key).split('_').next()?;
-        [Self::Debtor, Self::Creditor]
-            .into_iter()
-            .find(|role| role.word() == word)
-    }
-
-    pub(crate) fn opposite(self) -> Self {
-        match self {
-            Self::Debtor => Self::Creditor,
-            Self::Creditor => Self::Debtor,
-        }
-    }
-}
 
 /// Accepts strings and integers. A fractional number may already have lost digits.
 pub(crate) fn text(value: &Value) -> Option<String> {
@@ -56,43 +15,84 @@ pub(crate) fn text(value: &Value) -> Option<String> {
     }
 }
 
-impl Party {
-    /// `text_at` returns the text under one of the party's keys, given without its role, or under a member of that.
-    pub(crate) fn read(text_at: impl Fn(&str, Option<&str>) -> Option<String>) -> Self {
-        let address_part = |part| {
-            text_at(part, None)
-                .or_else(|| text_at("postal_address", Some(part)))
-                .or_else(|| text_at("address", Some(part)))
-        };
-        Self {
-            name: text_at("name", None),
-            account_number: text_at("account", None)
-                .or_else(|| text_at("account_other", Some("id")))
-                .or_else(|| text_at("proxy", Some("id"))),
-            bank: text_at("agent", None),
-            town: address_part("town"),
-            country: address_part("country"),
+/// Like [`text`], and joins a list of texts with line breaks.
+pub(crate) fn lines(value: &Value) -> Option<String> {
+    match value {
+        Value::Array(lines) => lines
+            .iter()
+            .filter_map(text)
+            .reduce(|all, line| all + "\n" + &line),
+        value => text(value),
+    }
+}
+
+/// The party that has, for each part, the text whose spelling wins.
+pub(crate) fn party_from<'a>(texts: impl IntoIterator<Item = PartyText<'a>>, role: Role) -> Party {
+    let mut winners: [Option<PartyText<'a>>; Part::ALL.len()] = Default::default();
+    for stated in texts.into_iter().filter(|it| it.spelling.role == role) {
+        let winner = &mut winners[stated.spelling.part() as usize];
+        if winner.as_ref().is_none_or(|known| stated < *known) {
+            *winner = Some(stated);
         }
     }
+    let mut party = Party::default();
+    for winner in winners.into_iter().flatten() {
+        *party.text_mut(winner.spelling.part()) = Some(winner.text.into_owned());
+    }
+    party
+}
 
-    /// The account's holder completes a stated party, unless the text may mean somebody else.
-    pub(crate) fn completed_by(self, holder: &Self) -> Self {
-        let is_holder = match (&self.account_number, &self.name) {
-            (Some(number), _) => holder
-                .account_number
-                .as_ref()
-                .is_some_and(|own| own.eq_ignore_ascii_case(&number.replace(' ', ""))),
-            (None, Some(_)) => self.name == holder.name,
-            (None, None) => self.bank.is_none(),
+/// An account number or a bank code that has the shape of an IBAN or a BIC, but is not a valid one.
+pub struct InvalidIdentifier {
+    /// The keys that lead to it in the request, such as `creditor` and `bank`, or `metadata`, `payee` and `iban`.
+    pub path: Vec<String>,
+    pub text: String,
+    pub problem: IdentError,
+}
+
+/// Checks every spelling, also those that do not win. `path_of` says where the request has a text.
+pub(crate) fn invalid_identifiers<'a>(
+    texts: impl Iterator<Item = PartyText<'a>> + Clone,
+    path_of: impl Fn(&[&str]) -> Vec<String>,
+) -> Vec<InvalidIdentifier> {
+    let has_account_in = |role: Role, country: &str| {
+        texts.clone().any(|it| {
+            (it.spelling.role, it.spelling.part()) == (role, Part::AccountNumber)
+                && payment_model::parse_iban(&it.text).is_ok_and(|iban| iban.starts_with(country))
+        })
+    };
+    let invalid = texts.clone().filter_map(|PartyText { spelling, text, path }| {
+        let label = spelling.label()?;
+        let checked = match spelling.part() {
+            Part::Bank => check_bank_code(&text, label, |country| has_account_in(spelling.role, country)),
+            _ => check_account_number(&text, label),
         };
-        match is_holder {
-            true => Self {
-                name: self.name.or_else(|| holder.name.clone()),
-                account_number: holder.account_number.clone(),
-                ..self
-            },
-            false => self,
-        }
+        Some(InvalidIdentifier {
+            problem: checked.err()?,
+            path: path_of(&path),
+            text: text.into_owned(),
+        })
+    });
+    invalid.collect()
+}
+
+/// The account's holder completes a stated party, unless the text may mean somebody else.
+pub(crate) fn completed_by(stated: Party, holder: &Party) -> Party {
+    let is_holder = match (&stated.account_number, &stated.name) {
+        (Some(number), _) => holder
+            .account_number
+            .as_ref()
+            .is_some_and(|own| own.eq_ignore_ascii_case(&number.replace(' ', ""))),
+        (None, Some(_)) => stated.name == holder.name,
+        (None, None) => stated.bank.is_none(),
+    };
+    match is_holder {
+        true => Party {
+            name: stated.name.or_else(|| holder.name.clone()),
+            account_number: holder.account_number.clone(),
+            ..stated
+        },
+        false => stated,
     }
 }
 
@@ -117,9 +117,8 @@ mod tests {
             (r#"{"creditor_proxy":{"id":"+7"}}"#, None, Some("+7")),
             (r#"{"creditor_agent":"BANKDEFF"}"#, None, None),
         ] {
-            let found = crate::Fields::parse(json.as_bytes())
-                .party(Role::Creditor)
-                .completed_by(&holder);
+            let stated = crate::Fields::parse(json.as_bytes()).party(Role::Creditor);
+            let found = completed_by(stated, &holder);
             assert_eq!(
                 (found.name.as_deref(), found.account_number.as_deref()),
                 (name, number),

@@ -8,13 +8,15 @@ mod fields;
 mod flat;
 mod kinds;
 mod siblings;
+#[cfg(test)]
+mod spelling_tests;
 
 pub(crate) use address_lines::{address_of, join_address_lines};
 pub(crate) use fields::TextFields;
 pub use fields::default_field_of;
 pub(crate) use flat::{FlatFinder, to_names};
 
-use payment_view::Fields;
+use payment_view::{Fields, spelled_field};
 use screening::TextKind;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use siblings::Meaning;
@@ -89,7 +91,11 @@ impl Name {
                 !["country", "ctry", "line"].iter().any(|it| field.contains(it))
                     && !kinds::is_residence(&field)
             };
-            return (!is_other_code).then_some(self.kind);
+            // A Dutch postcode ends in any two letters. Only a prefix, as in "CH-8001", names a country.
+            let is_local_postcode = self.kind == TextKind::Place
+                && self.text.as_bytes().get(2) != Some(&b'-')
+                && kinds::is_postcode(&fold(&self.field));
+            return (!is_other_code && !is_local_postcode).then_some(self.kind);
         }
         let kind = self
             .field
@@ -179,13 +185,20 @@ pub(crate) fn find(json: &[u8], text_fields: &TextFields) -> Option<Vec<Name>> {
     Some(names)
 }
 
-/// Whether `stated` has a name, an account number or an address that `known` does not have under the same key.
+/// Whether `stated` has a name, an account number or an address that `known` does not have under the same key, or under another
+/// spelling of it.
 #[must_use]
 pub fn names_somebody_new(stated: &[u8], known: &[u8]) -> bool {
+    let details = Fields::parse(known).details();
     let [stated, known] = [stated, known].map(|json| find(json, &TextFields::default()));
     let is_known = |name: &Name| {
         let mut candidates = known.iter().flatten().filter(|it| it.field == name.field);
-        name.kind == TextKind::Place || candidates.any(|it| Fields::is_same_text(&it.text, &name.text))
+        let is_same = |text: &str| Fields::is_same_text(text, &name.text);
+        name.kind == TextKind::Place
+            || candidates.any(|it| is_same(&it.text))
+            || spelled_field(&name.field)
+                .and_then(|field| details.get(field))
+                .is_some_and(|text| is_same(text) || text.lines().any(is_same))
     };
     stated.is_none_or(|names| !names.iter().all(is_known))
 }

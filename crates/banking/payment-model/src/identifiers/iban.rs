@@ -22,7 +22,7 @@ pub fn parse_iban(text: &str) -> Result<String, IdentError> {
     }
 }
 
-fn validate_iban(iban: &str) -> Result<(), IdentError> {
+pub(super) fn validate_iban(iban: &str) -> Result<(), IdentError> {
     if iban.is_empty() {
         return Err(IdentError::Empty);
     }

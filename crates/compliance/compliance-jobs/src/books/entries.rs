@@ -4,7 +4,7 @@ use crate::AccountingCalendar;
 use jiff::tz::TimeZone;
 use ledger::AccountId;
 use node::TransferView;
-use payment_view::Ancestry;
+use payment_view::{Ancestry, Role};
 use reconciliation::{Counterparty, LedgerEntry, Options, Side, references_from_metadata};
 use serde_json::Value;
 
@@ -64,7 +64,8 @@ pub(super) fn described(
         Default::default(),
     );
     let is_incoming = (entry.side == Side::Debit) == options.mirrored;
-    let party = if is_incoming { facts.debtor } else { facts.creditor };
+    let role = if is_incoming { Role::Debtor } else { Role::Creditor };
+    let party = facts.details.party(role);
     entry.counterparty = Counterparty::new(party.name.as_deref(), party.account_number.as_deref());
     entry
 }

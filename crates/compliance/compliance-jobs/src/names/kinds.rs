@@ -43,6 +43,10 @@ pub(super) fn is_residence(path: &str) -> bool {
     ends_in(stem.strip_suffix("code").unwrap_or(stem), RESIDENCES)
 }
 
+pub(super) fn is_postcode(path: &str) -> bool {
+    ends_in(path, &["postalcode", "postcode"])
+}
+
 pub(super) fn names_place(key: &str) -> bool {
     ends_in(key, PLACE_NAMES)
 }
@@ -92,6 +96,7 @@ pub(super) fn of(key: &str, parent: Option<TextKind>) -> Option<TextKind> {
         || names_place(stem)
         || parent == Some(TextKind::Address) && !REGIONS.contains(&stem);
     let is_place = ends_in(owner, REGIONS)
+        || is_postcode(stem)
         || stem.contains("countryof")
         || is_residence(key)
         || parent == Some(TextKind::Place);

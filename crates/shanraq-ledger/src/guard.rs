@@ -16,11 +16,18 @@ pub enum Control {
     Compliance = 2,
     /// The transfer's text holds a card number. The ledger never sees such a transfer, so its id stays unused.
     CardNumber = 3,
+    /// A party's IBAN or BIC is not valid. The id stays unused, as for a card number.
+    InvalidParty = 4,
 }
 
 impl Control {
     /// All controls in numeric order.
-    pub const ALL: &'static [Self] = &[Self::Limit, Self::Compliance, Self::CardNumber];
+    pub const ALL: &'static [Self] = &[
+        Self::Limit,
+        Self::Compliance,
+        Self::CardNumber,
+        Self::InvalidParty,
+    ];
 
     /// The name in the APIs.
     #[must_use]
@@ -29,6 +36,7 @@ impl Control {
             Self::Limit => "limit",
             Self::Compliance => "compliance",
             Self::CardNumber => "card_number",
+            Self::InvalidParty => "invalid_party",
         }
     }
 }

@@ -1,5 +1,5 @@
-//! What happens to a client's text on its way into the ledger: it is checked for card numbers, and encrypted so that an
-//! erasure can destroy it.
+//! What happens to a client's text on its way into the ledger: it is checked for card numbers and mistyped IBANs, and
+//! encrypted so that an erasure can destroy it.
 
 use crate::accounts::account_ids;
 use crate::writes::effects::resolves_hold;
@@ -19,8 +19,8 @@ use std::time::Instant;
 /// The text that a client sends with a payment.
 #[derive(Clone, Debug, Default)]
 pub struct PaymentText {
-    /// Compact JSON.
-    pub metadata: Option<String>,
+    /// Its details and its own metadata, in their stored form.
+    pub metadata: Option<Arc<StatedPayment>>,
     /// Indexed text, such as an order number.
     pub reference: Option<String>,
 }
@@ -110,7 +110,7 @@ impl Enforcer {
         Events { events, metadata }
     }
 
-    /// Like [`Self::build_accounts`], for transfers, which may have references. The write refuses those with a card number.
+    /// Like [`Self::build_accounts`], for transfers, which may have references. The write refuses those whose text is invalid.
     #[must_use]
     pub fn build_transfers(
         &self,
@@ -134,7 +134,7 @@ impl Enforcer {
     ) -> Payments {
         let (mut plaintexts, mut texts) =
             (Vec::with_capacity(stated.len()), Vec::with_capacity(stated.len()));
-        let mut card_numbers = BTreeMap::new();
+        let mut refusals = BTreeMap::new();
         let (mut stated, mut references) = (stated.into_iter().peekable(), references.into_iter().peekable());
         while let Some(index) = [stated.peek().map(|it| it.0), references.peek().map(|it| it.0)]
             .into_iter()
@@ -143,8 +143,9 @@ impl Enforcer {
         {
             let own = stated.next_if(|it| it.0 == index).map(|(_, it)| Arc::new(it));
             let reference = references.next_if(|it| it.0 == index).map(|(_, it)| it);
-            if let Some(field) = self.refused_field(own.as_deref(), reference.as_deref()) {
-                card_numbers.insert(index as usize, field);
+            let transfer = &events[index as usize];
+            if let Some(refusal) = self.text_refusal(transfer, own.as_deref(), reference.as_deref()) {
+                refusals.insert(index as usize, refusal);
             }
             plaintexts.push((index, self.plain_text(own.as_deref(), reference)));
             texts.extend(own.map(|stated| StatedText {
@@ -156,7 +157,7 @@ impl Enforcer {
             stored: self.with_encrypted_texts(events, plaintexts),
             texts,
             unused_ids: Vec::new(),
-            card_numbers,
+            refusals,
         }
     }
 
@@ -193,9 +194,10 @@ impl Enforcer {
         {
             return Err(AuthError::Internal);
         }
-        let stated = text.metadata.clone().map(StatedPayment::read).map(Arc::new);
-        let refused = self.refused_field(stated.as_deref(), text.reference.as_deref());
-        let card_numbers = refused.filter(|_| !legs.is_empty()).map(|field| (0, field));
+        let stated = text.metadata.clone();
+        let refusal = legs
+            .first()
+            .and_then(|first| self.text_refusal(first, stated.as_deref(), text.reference.as_deref()));
         let text = self.plain_text(stated.as_deref(), text.reference.clone());
         let mut metadata = Vec::new();
         if text != PlainText::default() && !legs.is_empty() {
@@ -227,7 +229,7 @@ impl Enforcer {
                 metadata,
             },
             texts: Vec::from_iter(text),
-            card_numbers: BTreeMap::from_iter(card_numbers),
+            refusals: BTreeMap::from_iter(refusal.map(|it| (0, it))),
             unused_ids: Vec::new(),
         })
     }

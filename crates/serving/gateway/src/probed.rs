@@ -45,7 +45,7 @@ mod tests {
             has_only_probe_ids(&Write::Transfers(crate::Payments {
                 texts: Vec::new(),
                 unused_ids: Vec::new(),
-                card_numbers: Default::default(),
+                refusals: Default::default(),
                 stored: fixtures::events(events),
             }))
         };

@@ -385,7 +385,7 @@ impl Controls {
             stored: events.clone(),
             texts,
             unused_ids: Vec::new(),
-            card_numbers: Default::default(),
+            refusals: Default::default(),
         })
     }
 }

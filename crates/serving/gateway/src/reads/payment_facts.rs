@@ -8,7 +8,7 @@ use foldhash::HashMap;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, Transfer};
 use node::{AccountView, ShardId, Withheld};
 use payment_model::account_names::identification;
-use payment_view::{Ancestry, Completeness, Member, Party, PaymentFacts};
+use payment_view::{Ancestry, Completeness, Member, Party, PaymentFacts, Role};
 use records::Collection;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -96,7 +96,7 @@ impl Reads {
             let facts = self.facts_of(row, &ancestry, &holders, &former_names);
             for (id, party) in account_ids(&row.transfer)
                 .into_iter()
-                .zip([&facts.debtor, &facts.creditor])
+                .zip(Role::ALL.map(|role| facts.details.party(role)))
             {
                 if is_partial(party) && holders.get(&id).is_some_and(is_partial) {
                     wanted.insert(id);

@@ -5,9 +5,9 @@
 //! of becoming an error.
 
 use crate::accounts::account_ids;
-use crate::card_number_rule::Withheld;
 use crate::reads::read_filter::ReadFilter;
 use crate::writes::effects::resolves_hold;
+use crate::writes::refused_text::{TextRefusal, Withheld};
 use crate::{AuthError, Reads};
 use ledger::{
     AccountId, Balances, Control, CreateAccountResult, CreateTransferResult, Transfer, TransferId,
@@ -46,18 +46,18 @@ impl TransferResults {
         }
     }
 
-    pub(crate) fn add_card_numbers(&mut self, withheld: Withheld) {
-        for (index, _) in withheld.iter().filter(|(_, field)| field.is_some()) {
+    pub(crate) fn add_text_refusals(&mut self, withheld: Withheld) {
+        for (index, refusal) in withheld.iter().filter(|(_, refusal)| refusal.is_some()) {
             self.notes.resize(self.replies.len(), ResultNotes::default());
-            self.notes[*index].refused_by = Some(Control::CardNumber);
+            self.notes[*index].refused_by = refusal.as_ref().map(TextRefusal::control);
         }
         self.withheld = withheld;
     }
 
-    /// The field whose card number has kept the transfer at `index` out of the ledger.
+    /// The field whose text has kept the transfer at `index` out of the ledger.
     #[must_use]
-    pub fn refused_field(&self, index: usize) -> Option<&str> {
-        self.withheld.get(&index)?.as_deref()
+    pub fn refused_field(&self, index: usize) -> Option<String> {
+        self.withheld.get(&index)?.as_ref().map(TextRefusal::field)
     }
 
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&TransferReply, ResultNotes)> {

@@ -10,7 +10,7 @@ use controls_state::{Controls, Proposal};
 use ledger::{EncryptedMetadata, EventMetadata, Events, Transfer, TransferId};
 use node::SubmitError;
 use payment_model::ReviewState;
-use serde_json::Value;
+use payment_view::{Fields, Role};
 use std::collections::BTreeMap;
 
 /// The reviews of a single payment, oldest first, each with its transfer and text.
@@ -31,9 +31,9 @@ pub(crate) fn single_reviews(
 }
 
 /// The creditor's account number and name.
-fn payee(json: &[u8]) -> [Value; 2] {
-    let fields: Value = serde_json::from_slice(json).unwrap_or_default();
-    ["creditor_account", "creditor_name"].map(|key| fields[key].clone())
+fn payee(json: &[u8]) -> [Option<String>; 2] {
+    let creditor = Fields::parse(json).party(Role::Creditor);
+    [creditor.account_number, creditor.name]
 }
 
 impl Writes {

@@ -207,8 +207,8 @@ impl Writes {
                 .any(|it| matches!(it, TransferRecord::Failed { .. }))
             {
                 let payments = self.build_transaction(Some(id), legs, &entry.text)?;
-                if let Some(field) = payments.card_numbers.get(&0) {
-                    return Ok(EntryOutcome::Refused(format!("{field} holds a card number")));
+                if let Err(error) = payments.require_no_card_number() {
+                    return Ok(EntryOutcome::Refused(error.to_string()));
                 }
                 chains.push(Chain {
                     position,

@@ -1,12 +1,13 @@
-//! Turns the account numbers and currency codes of a request into account ids and ledgers.
+//! Turns the account numbers and currency codes of a request into account ids and ledgers, and finds the ledgers that it omits.
 //!
 //! An unknown number gets the id that derives from it, so the ledger refuses it like any missing account, and the response
 //! tells no more than it would for an id.
 
 use crate::{AuthError, NamedAccount, Request, Writes};
 use boxed_async::boxed;
-use ledger::{AccountId, LedgerId, Posting};
+use ledger::{AccountId, LedgerId, Posting, Transfer};
 use payment_model::{AccountNumber, AccountRef};
+use std::collections::BTreeMap;
 
 /// What a posting states in place of its account's id or its ledger.
 #[derive(Clone, Debug)]
@@ -16,6 +17,31 @@ pub struct PostingNames {
     pub account_number: Option<String>,
     /// The code, and the pointer to the field that has it.
     pub currency: Option<(String, String)>,
+}
+
+/// A transfer that omits its ledger, or states a currency.
+#[derive(Clone, Debug)]
+pub struct OpenLedger {
+    /// The transfer's position.
+    pub index: usize,
+    /// The code, and the pointer to the field that has it.
+    pub currency: Option<(String, String)>,
+}
+
+/// The ledgers that have a currency. There is at least one.
+fn ledgers_of(
+    currencies: &BTreeMap<u32, String>,
+    (code, pointer): &(String, String),
+) -> Result<Vec<LedgerId>, AuthError> {
+    let matching = currencies
+        .iter()
+        .filter(|(_, it)| it.eq_ignore_ascii_case(code.trim()));
+    let ledgers = Vec::from_iter(matching.map(|(ledger, _)| LedgerId(*ledger)));
+    if ledgers.is_empty() {
+        let detail = "is the currency of no ledger; describe one with `shanraq ledger describe`";
+        return Err(AuthError::invalid_field(pointer, detail));
+    }
+    Ok(ledgers)
 }
 
 fn parse_number(text: &str, pointer: &str) -> Result<AccountRef, AuthError> {
@@ -41,18 +67,10 @@ impl Writes {
         } in names
         {
             let posting = &mut postings[*index];
-            if let Some((code, pointer)) = currency {
-                let mut ledgers = currencies
-                    .iter()
-                    .filter(|(_, it)| it.eq_ignore_ascii_case(code.trim()));
-                let unknown = || {
-                    AuthError::invalid_field(
-                        pointer,
-                        "is the currency of no ledger; describe one with `shanraq ledger describe`",
-                    )
-                };
-                posting.ledger = LedgerId(*ledgers.next().ok_or_else(unknown)?.0);
-                ambiguous.extend(ledgers.next().map(|_| *index));
+            if let Some(currency) = currency {
+                let ledgers = ledgers_of(&currencies, currency)?;
+                posting.ledger = ledgers[0];
+                ambiguous.extend((ledgers.len() > 1).then_some(*index));
             }
             if let Some(text) = account_number {
                 let pointer = format!("/postings/{index}/account_number");
@@ -73,6 +91,49 @@ impl Writes {
             let ledger = &mut postings[index].ledger;
             if let Some(facts) = facts.filter(|it| currencies.get(&it.ledger) == currencies.get(&ledger.0)) {
                 *ledger = LedgerId(facts.ledger);
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives each of the `open` transfers that has no ledger that of its accounts.
+    ///
+    /// No error depends on an account, because the request is not authorized yet. If the accounts are missing or have another
+    /// currency, the transfer gets a ledger with which it is authorized and refused as if it had stated that.
+    #[boxed]
+    pub async fn resolve_ledgers(
+        &self,
+        request: Request<'_>,
+        transfers: &mut [Transfer],
+        open: &[OpenLedger],
+    ) -> Result<(), AuthError> {
+        let mut currencies = BTreeMap::new();
+        if open.iter().any(|it| it.currency.is_some()) {
+            currencies = self.reads.currency_by_ledger(request).await?;
+        }
+        let mut effects = Vec::from_iter(open.iter().map(|it| transfers[it.index]));
+        let mut holds = self.look_up_holds(request.deadline, &effects).await?;
+        holds.add_from_request(transfers);
+        for effect in &mut effects {
+            *effect = holds.effective_transfer(effect);
+        }
+        let accounts = self.transfer_accounts(request.deadline, &effects).await?;
+        for (position, OpenLedger { index, currency }) in open.iter().enumerate() {
+            let [debit, credit] = accounts.for_transfer(position);
+            let own = debit.or(credit).map(|it| LedgerId(it.ledger));
+            let ledger = &mut transfers[*index].ledger;
+            let Some(currency) = currency else {
+                *ledger = own.unwrap_or(LedgerId(1));
+                continue;
+            };
+            let candidates = ledgers_of(&currencies, currency)?;
+            if ledger.0 == 0 {
+                *ledger = own.filter(|it| candidates.contains(it)).unwrap_or(candidates[0]);
+            } else if !candidates.contains(ledger) {
+                return Err(AuthError::invalid_field(
+                    &currency.1,
+                    "is not the currency of `ledger`",
+                ));
             }
         }
         Ok(())

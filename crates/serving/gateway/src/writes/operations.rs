@@ -3,10 +3,10 @@
 
 use crate::accounts::ledger_event;
 use crate::action::{CREATE_ACCOUNTS, CREATE_TRANSFERS, DESCRIBE_LEDGER};
-use crate::card_number_rule::{Withheld, add_withheld};
 use crate::controls::rules_activation::unexpected_reply;
 use crate::enforcer::QueuedWrite;
 use crate::reads::read_filter::ReadFilter;
+use crate::writes::refused_text::{Withheld, add_withheld};
 use crate::writes::retried_metadata::RequestMetadata;
 use crate::writes::stated_texts::StatedText;
 use crate::{Action, AuthError, Filtered, Payments, Request, RequestKey, TransferResults, Writes};
@@ -103,8 +103,8 @@ impl Write {
         }
     }
 
-    pub(crate) fn has_card_numbers(&self) -> bool {
-        matches!(self, Self::Transfers(payments) if !payments.card_numbers.is_empty())
+    pub(crate) fn has_refused_text(&self) -> bool {
+        matches!(self, Self::Transfers(payments) if !payments.refusals.is_empty())
     }
 
     pub(crate) fn accounts(&self) -> &[Account] {
@@ -128,8 +128,8 @@ impl Write {
             }
         }
         assert!(
-            !self.has_card_numbers(),
-            "a card number must not reach the journal"
+            !self.has_refused_text(),
+            "refused text must not reach the journal"
         );
         match self {
             Self::Transfers(payments) if is_refund => RequestBody::Refund(take(&mut payments.stored)),
@@ -168,7 +168,7 @@ impl Writes {
         let filter = self.reads.write_result_filter(request.caller);
         let is_restricted = !filter.shows_all_records() || !filter.shows_all_totals();
         let transfers = write.transfers();
-        let can_be_refused = !transfers.is_empty() && self.node.uses_compliance() || write.has_card_numbers();
+        let can_be_refused = !transfers.is_empty() && self.node.uses_compliance() || write.has_refused_text();
         (is_restricted || can_be_refused).then(|| {
             Box::new(ResultRestriction {
                 filter,
@@ -274,7 +274,7 @@ impl Writes {
                 .add_refusing_controls(deadline, &transfer_ids, &mut results),
         )
         .await;
-        results.add_card_numbers(withheld);
+        results.add_text_refusals(withheld);
         Filtered(results)
     }
 

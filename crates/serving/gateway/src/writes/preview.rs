@@ -29,7 +29,7 @@ impl Writes {
         &self,
         request: Request<'_>,
         booked_by: &Action,
-        chain: crate::Payments,
+        mut chain: crate::Payments,
     ) -> Result<Filtered<Preview>, AuthError> {
         let (deadline, transfers) = (request.deadline, chain.events.clone());
         let accounts = transfers
@@ -47,6 +47,10 @@ impl Writes {
             return Err(AuthError::NotAllowed(booked_by.name));
         }
         chain.require_no_card_number()?;
+        if !chain.refusals.is_empty() {
+            // It fails, or withholds nothing, because there is only one chain.
+            Box::pin(self.withhold_refused_text(deadline, booked_by, &mut chain, false)).await?;
+        }
         let holds = self.look_up_holds(deadline, &transfers).await?;
         let effects = transfers
             .iter()

@@ -1,5 +1,6 @@
 //! Carries the text of a request's payments, as it was read at entry, to the controls.
 
+use crate::writes::refused_text::TextRefusal;
 use crate::{Write, Writes};
 use compliance_jobs::BookedText;
 use ledger::{CreateTransferResult, Events, Transfer, TransferFlags, TransferId};
@@ -18,8 +19,8 @@ pub struct Payments {
     /// The transfers were built on the premise that these ids are unused. If anything is outdated, the write therefore fails
     /// with [`node::SubmitError::PreconditionFailed`], so that its caller can build it again.
     pub(crate) unused_ids: Vec<TransferId>,
-    /// By index, the field of each transfer whose text must not be journaled, because it holds a card number.
-    pub(crate) card_numbers: BTreeMap<usize, String>,
+    /// By index, the transfers whose text must not be journaled.
+    pub(crate) refusals: BTreeMap<usize, TextRefusal>,
 }
 
 /// The metadata of one transfer of a request.
@@ -55,9 +56,9 @@ impl Payments {
             index: it.index + offset,
             ..it
         }));
-        let card_numbers = other.card_numbers.into_iter();
-        self.card_numbers
-            .extend(card_numbers.map(|(index, field)| (index + offset, field)));
+        let refusals = other.refusals.into_iter();
+        self.refusals
+            .extend(refusals.map(|(index, refusal)| (index + offset, refusal)));
     }
 
     /// Keeps the transfers at some indexes, with their text.
@@ -70,9 +71,9 @@ impl Payments {
             .retain_mut(|it| moved(it.index as usize).map(|to| it.index = to as u32).is_some());
         self.texts
             .retain_mut(|it| moved(it.index).map(|to| it.index = to).is_some());
-        let card_numbers = std::mem::take(&mut self.card_numbers).into_iter();
-        self.card_numbers = card_numbers
-            .filter_map(|(index, field)| Some((moved(index)?, field)))
+        let refusals = std::mem::take(&mut self.refusals).into_iter();
+        self.refusals = refusals
+            .filter_map(|(index, refusal)| Some((moved(index)?, refusal)))
             .collect();
     }
 

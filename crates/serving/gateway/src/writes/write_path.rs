@@ -67,8 +67,8 @@ impl Writes {
             if let Some(denial) = denial {
                 return Err(denial);
             }
-            if admission.write.has_card_numbers() {
-                Box::pin(admission.withhold_card_numbers()).await?;
+            if admission.write.has_refused_text() {
+                Box::pin(admission.withhold_refused_text()).await?;
                 if admission.write.transfers().is_empty() {
                     return Ok(admission.without_transfers());
                 }
@@ -200,14 +200,14 @@ impl<'a> Admission<'a> {
         Ok(())
     }
 
-    /// Takes the chains with a card number out of the request.
-    async fn withhold_card_numbers(&mut self) -> Result<(), AuthError> {
+    /// Takes the chains with a card number or a mistyped IBAN or BIC out of the request.
+    async fn withhold_refused_text(&mut self) -> Result<(), AuthError> {
         let Self { writes, request, .. } = *self;
         self.restriction = writes.result_restriction(request, &self.write);
         if let (Write::Transfers(payments), Some(restriction)) = (&mut self.write, &mut self.restriction) {
             request.note_unbooked();
             restriction.withheld = writes
-                .withhold_card_numbers(request.deadline, payments, self.options.is_refund)
+                .withhold_refused_text(request.deadline, self.action, payments, self.options.is_refund)
                 .await?;
         }
         Ok(())

@@ -16,6 +16,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::fs::write(out_dir.join("shanraq.v1.bin"), descriptors.encode_to_vec())?;
     let descriptors = protox::compile([CLIENT_PROTO, MEMBERS_PROTO], ["proto"])?;
     tonic_prost_build::configure()
+        // A transfer without details must stay small.
+        .boxed(".shanraq.v1.Transfer.details")
         .extern_path(
             ".shanraq.v1.CreateTransfersRequest",
             "crate::v1::CreateTransfersRequest",

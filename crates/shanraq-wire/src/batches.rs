@@ -24,10 +24,10 @@ trait Element: Message + Default {
     /// a malformed value.
     fn merge_scalar<'a>(&mut self, key: u64, input: &'a [u8]) -> Option<&'a [u8]>;
 
-    /// The encoded length of the field that is not a scalar.
-    fn other_field_len(&self) -> usize;
+    /// The encoded length of the fields that are not scalars.
+    fn other_fields_len(&self) -> usize;
 
-    fn encode_other_field(&self, out: &mut impl BufMut);
+    fn encode_other_fields(&self, out: &mut impl BufMut);
 }
 
 #[inline(always)]
@@ -83,10 +83,10 @@ macro_rules! scalar {
 
 /// Implements the scalar methods of [`Element`]. A field that is missing from the list is a compile error.
 macro_rules! scalar_fields {
-    (except $other:ident; $($kind:ident $name:ident = $number:literal;)*) => {
+    (except $($other:ident),+; $($kind:ident $name:ident = $number:literal;)*) => {
         #[inline]
         fn encode_scalars(&self, out: &mut Scalars) {
-            let Self { $other: _, $($name),* } = *self;
+            let Self { $($other: _,)+ $($name),* } = *self;
             $(if $name as u64 != 0 {
                 out.varint($number << 3 | scalar!(wire_type $kind));
                 scalar!(put $kind, out, $name);
@@ -107,7 +107,7 @@ macro_rules! scalar_fields {
 
 impl Element for Transfer {
     scalar_fields! {
-        except metadata_json;
+        except metadata_json, details;
         fixed64 id = 1;
         fixed64 id_high = 2;
         fixed64 debit_account_id = 3;
@@ -131,16 +131,21 @@ impl Element for Transfer {
     }
 
     #[inline]
-    fn other_field_len(&self) -> usize {
-        match self.metadata_json.is_empty() {
+    fn other_fields_len(&self) -> usize {
+        let metadata_len = match self.metadata_json.is_empty() {
             true => 0,
             false => encoding::string::encoded_len(16, &self.metadata_json),
-        }
+        };
+        let details = self.details.as_deref();
+        metadata_len + details.map_or(0, |it| encoding::message::encoded_len(22, it))
     }
 
-    fn encode_other_field(&self, out: &mut impl BufMut) {
+    fn encode_other_fields(&self, out: &mut impl BufMut) {
         if !self.metadata_json.is_empty() {
             encoding::string::encode(16, &self.metadata_json, out);
+        }
+        if let Some(details) = self.details.as_deref() {
+            encoding::message::encode(22, details, out);
         }
     }
 }
@@ -165,13 +170,13 @@ impl Element for TransferResult {
     }
 
     #[inline]
-    fn other_field_len(&self) -> usize {
+    fn other_fields_len(&self) -> usize {
         self.high
             .as_ref()
             .map_or(0, |high| encoding::message::encoded_len(11, high))
     }
 
-    fn encode_other_field(&self, out: &mut impl BufMut) {
+    fn encode_other_fields(&self, out: &mut impl BufMut) {
         if let Some(high) = &self.high {
             encoding::message::encode(11, high, out);
         }
@@ -185,10 +190,10 @@ fn encode_elements(elements: &[impl Element], out: &mut impl BufMut) {
         element.encode_scalars(&mut scalars);
         header.clear();
         header.varint(u64::from(ELEMENTS_FIELD) << 3 | WireType::LengthDelimited as u64);
-        header.varint((scalars.as_slice().len() + element.other_field_len()) as u64);
+        header.varint((scalars.as_slice().len() + element.other_fields_len()) as u64);
         out.put_slice(header.as_slice());
         out.put_slice(scalars.as_slice());
-        element.encode_other_field(out);
+        element.encode_other_fields(out);
     }
 }
 
@@ -367,6 +372,28 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_transfer_keeps_its_details() {
+        let details = crate::v1::PaymentDetails {
+            creditor: Some(crate::v1::Party {
+                name: "Alder".to_owned(),
+                ..Default::default()
+            }),
+            reference: "order-1".to_owned(),
+            ..Default::default()
+        };
+        let transfers = vec![Transfer {
+            id: 1,
+            metadata_json: "{}".to_owned(),
+            details: Some(Box::new(details)),
+            ..Transfer::default()
+        }];
+        let request = CreateTransfersRequest { transfers };
+        let encoded = request.encode_to_vec();
+        assert_eq!(CreateTransfersRequest::decode(&encoded[..]).unwrap(), request);
+        assert_codecs_agree(&encoded, |it: &CreateTransfersRequest| &it.transfers);
     }
 
     #[test]

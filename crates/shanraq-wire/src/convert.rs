@@ -96,6 +96,7 @@ pub fn transfer_to_wire(transfer: &Transfer) -> v1::Transfer {
         user_data_64: transfer.user_data_64,
         user_data_32: transfer.user_data_32,
         not_before: 0,
+        details: None,
     }
 }
 

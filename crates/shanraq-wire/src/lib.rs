@@ -29,9 +29,9 @@ pub use placement::Placement;
 
 /// The default maximum request size that a node accepts, in bytes.
 pub const REQUEST_BYTES_MAX: usize = 8 << 20;
-/// An upper bound on the response size in bytes: a page of 8,190 transfers with full metadata. gRPC clients
-/// accept only 4 MiB by default.
-pub const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// An upper bound on the response size in bytes: a page of 8,190 transfers with full metadata and details. gRPC
+/// clients accept only 4 MiB by default.
+pub const RESPONSE_BYTES_MAX: usize = 80 << 20;
 
 /// gRPC metadata and HTTP header that sets a read's consistency level (`linearizable`, `bounded;
 /// max-age-ms=N`, `any`).
@@ -129,6 +129,12 @@ mod tests {
         let stored = v1::StoredTransfer {
             transfer: Some(v1::Transfer {
                 metadata_json: "x".repeat(metadata::METADATA_BYTES_MAX),
+                // The details repeat texts of the metadata, without their keys.
+                details: Some(Box::new(v1::PaymentDetails {
+                    remittance: "x".repeat(metadata::METADATA_BYTES_MAX),
+                    reference: "🙂".repeat(140),
+                    ..v1::PaymentDetails::default()
+                })),
                 ..convert::transfer_to_wire(&transfer)
             }),
             expired: true,

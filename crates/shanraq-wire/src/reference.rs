@@ -1,6 +1,6 @@
 //! Carries a payment's reference in the `metadata_json` of a gRPC request, as a first line `reference=TEXT`.
 //!
-//! That line is not JSON, so a node without this feature rejects the request instead of dropping the reference.
+//! It means the same as `details.reference`, which a node before 0.6.0 would drop without an error.
 
 const PREFIX: &str = "reference=";
 

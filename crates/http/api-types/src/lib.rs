@@ -5,6 +5,7 @@
 //!
 //! The names and doc comments of the types that derive `JsonSchema` are published in the OpenAPI
 //! specification. The server parses and renders batches by hand, and tests compare those bodies with the schemas.
+//! Its deserializer cannot flatten, so the `details` of a capture or a refund skip deserializing, and it reads them separately.
 //!
 //! This crate performs no I/O, and must not depend on a node or an HTTP library.
 //!

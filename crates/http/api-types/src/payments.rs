@@ -2,29 +2,12 @@
 
 use crate::transfers::StoredTransfer;
 use crate::values::{Decimal, Metadata, MinorUnits, Uint64};
+use payment_model::details::{Field, Part};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-/// Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Party {
-    /// The name of the person or company.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub name: Option<String>,
-    /// An IBAN or another account number.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub account_number: Option<String>,
-    /// The BIC or clearing system member id that the payment states.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub bank: Option<String>,
-    /// The town of the address that the payment states.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub town: Option<String>,
-    /// The country of that address, as stated.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub country: Option<String>,
-}
+pub use payment_model::details::{Party, PaymentDetails};
 
 /// The fields of a stored transfer that describe its payment.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -41,13 +24,11 @@ pub struct PaymentFacts {
     /// Its own reference, or that of its transaction, hold or refunded original.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
-    /// The `remittance` or `description` of its own or its inherited metadata.
+    /// Its `remittance`, or else the `description` of its own or its inherited metadata.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub debtor: Option<Party>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub creditor: Option<Party>,
+    #[serde(flatten)]
+    pub details: PaymentDetails,
     /// What the metadata of its transaction, hold and refunded original adds to its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<Metadata>")]
@@ -74,27 +55,23 @@ impl PaymentFacts {
         self.transaction_id.filter(|_| self.pooled).map(|id| id.0)
     }
 
-    /// The transfer's `own` metadata together with these facts, under the keys that statements read.
+    /// The transfer's `own` metadata together with these facts, under the canonical keys that statements read.
     #[must_use]
     pub fn into_statement_metadata(self, own: Option<&[u8]>) -> String {
         let mut fields: Map<String, Value> = own
             .and_then(|json| serde_json::from_slice(json).ok())
             .unwrap_or_default();
         fields.extend(self.inherited_metadata.unwrap_or_default());
-        for (side, party) in [("debtor", self.debtor), ("creditor", self.creditor)] {
-            let party = party.unwrap_or_default();
-            fields.extend(party.name.map(|name| (format!("{side}_name"), name.into())));
+        for (field, text) in self.details.texts() {
             // A structured account says more than its number.
-            if !["account_other", "proxy"]
-                .iter()
-                .any(|key| fields.contains_key(&format!("{side}_{key}")))
+            if let Field::Party(role, Part::AccountNumber) = field
+                && ["account_other", "proxy"]
+                    .iter()
+                    .any(|key| fields.contains_key(&format!("{}_{key}", role.name())))
             {
-                fields.extend(
-                    party
-                        .account_number
-                        .map(|number| (format!("{side}_account"), number.into())),
-                );
+                continue;
             }
+            fields.insert(field.key(), text.into());
         }
         if let Some(reference) = &self.reference {
             fields
@@ -132,7 +109,7 @@ pub struct QueryPayments {
     /// The whole reference, exactly as it was booked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
-    /// Part of the reference, or of a party's name or account number that the metadata states. Case, accents, spaces and
+    /// Part of the reference, or of a party's name or account number that the payment states. Case, accents, spaces and
     /// punctuation are ignored. It has no index.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,

@@ -1,5 +1,6 @@
 //! Scheduled transfers, and the states of transfer ids.
 
+use crate::payments::PaymentDetails;
 use crate::values::{Decimal, Metadata, Uint64, names};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,11 @@ pub struct ScheduledTransfer {
     /// Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
+    /// Its `remittance`, or else the `description` of its metadata.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    #[serde(flatten)]
+    pub details: PaymentDetails,
     /// Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<Metadata>")]

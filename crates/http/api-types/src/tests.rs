@@ -34,6 +34,7 @@ fn a_request_omits_absent_fields_and_embeds_its_metadata() {
             id: Some(Id(7)),
             whole_transaction: None,
             metadata,
+            details: Default::default(),
         })
         .unwrap()
     };

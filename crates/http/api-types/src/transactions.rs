@@ -1,7 +1,7 @@
 //! Transactions: several postings that are booked together.
 
 use crate::accounts::Side;
-use crate::payments::PaymentState;
+use crate::payments::{PaymentDetails, PaymentState};
 use crate::transfers::{StoredTransfer, TransferResult};
 use crate::values::{Decimal, Id, Metadata, MinorUnits, ShortText, Uint64, names};
 use schemars::JsonSchema;
@@ -67,8 +67,9 @@ pub struct CreateTransaction {
     /// Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<Id>,
-    /// A user-defined transaction category; must not be 0.
-    pub code: u16,
+    /// A user-defined transaction category; must not be 0. Default: 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code: Option<u16>,
     /// The debits and credits.
     #[schemars(length(min = 1, max = ledger::EVENTS_PER_REQUEST_MAX))]
     pub postings: Vec<PostingInput>,
@@ -91,6 +92,8 @@ pub struct CreateTransaction {
     /// Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
+    #[serde(flatten)]
+    pub details: PaymentDetails,
     /// Whether to hold the amounts until the transaction is captured or voided.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pending: Option<bool>,
@@ -155,6 +158,9 @@ pub struct CaptureTransaction {
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,
+    #[serde(flatten, skip_deserializing)]
+    #[schemars(!skip_deserializing)]
+    pub details: PaymentDetails,
 }
 
 /// An increase or an extension of a held transaction or of one hold. Give `add_amount` or `add_accounts`, a `timeout`, or both.
@@ -187,6 +193,9 @@ pub struct VoidTransaction {
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,
+    #[serde(flatten, skip_deserializing)]
+    #[schemars(!skip_deserializing)]
+    pub details: PaymentDetails,
 }
 
 /// A refund of a transaction. Give at most one of `amount`, `accounts` and `transfers`, or none to refund all that remains.
@@ -209,6 +218,9 @@ pub struct RefundTransaction {
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,
+    #[serde(flatten, skip_deserializing)]
+    #[schemars(!skip_deserializing)]
+    pub details: PaymentDetails,
 }
 
 /// The result of creating a transaction.

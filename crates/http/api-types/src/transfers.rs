@@ -1,7 +1,7 @@
 //! Transfers, previews, holds and refunds.
 
 use crate::accounts::{NetBalance, Totals};
-use crate::payments::PaymentFacts;
+use crate::payments::{PaymentDetails, PaymentFacts};
 use crate::values::{Decimal, Id, Metadata, MinorUnits, Timestamp, Uint64, names};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -41,6 +41,9 @@ pub struct CreateRefund {
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,
+    #[serde(flatten, skip_deserializing)]
+    #[schemars(!skip_deserializing)]
+    pub details: PaymentDetails,
 }
 
 /// A refund of all that has not been refunded yet.
@@ -60,6 +63,9 @@ pub struct CreateReversal {
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,
+    #[serde(flatten, skip_deserializing)]
+    #[schemars(!skip_deserializing)]
+    pub details: PaymentDetails,
 }
 
 /// What the ledger would answer now. Nothing was booked or reserved, so a later request may get another
@@ -236,10 +242,13 @@ pub struct NewTransfer {
     /// With the `pending` flag: seconds until the hold expires, or 0 for never.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<u32>,
-    /// The ledger of both accounts. Optional when posting or voiding a hold.
+    /// The ledger of both accounts. If it is omitted, it is taken from them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ledger: Option<u32>,
-    /// A user-defined transfer category; must not be 0. Optional when posting or voiding a hold.
+    /// The code of the accounts' currency, such as EUR. The transfer is refused if they have another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub currency: Option<String>,
+    /// A user-defined transfer category; must not be 0. Default: 1, or the hold's when posting or voiding one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<u16>,
     /// Flags that select the kind of transfer.
@@ -270,6 +279,8 @@ pub struct NewTransfer {
     /// Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
+    #[serde(flatten)]
+    pub details: PaymentDetails,
 }
 
 /// The results of creating transfers.
@@ -301,10 +312,11 @@ pub struct TransferResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<names::TransferResult>")]
     pub reason: Option<String>,
-    /// `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` leaves the id unused.
+    /// `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` and
+    /// `invalid_party` leave the id unused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused_by: Option<String>,
-    /// With `card_number`: the field that holds it, such as `metadata.description`.
+    /// With `card_number` or `invalid_party`: the field to correct, such as `metadata.description` or `creditor.account_number`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused_field: Option<String>,
 }

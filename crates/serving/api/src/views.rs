@@ -6,7 +6,7 @@ use crate::service::page::{self, Kind};
 use crate::service::settings::SettingsStatus;
 use api_types::accounts::{Balance, NetBalance, Side, Totals};
 use api_types::ledgers::{Ledger, TrialBalance, TrialBalanceLine};
-use api_types::payments::{Party, PaymentFacts};
+use api_types::payments::PaymentFacts;
 use api_types::problems::ActiveProblem;
 use api_types::transactions::{Posting, TransactionTotals, TransactionUpdate};
 use api_types::transfers::TransferKind;
@@ -85,8 +85,8 @@ pub(crate) struct EventResult {
 }
 
 impl EventResult {
-    pub(crate) fn with_refused_field(mut self, field: Option<&str>) -> Self {
-        self.refused_field = field.map(str::to_owned);
+    pub(crate) fn with_refused_field(mut self, field: Option<String>) -> Self {
+        self.refused_field = field;
         self
     }
 }
@@ -210,24 +210,13 @@ pub fn account(
 /// Takes the facts of its payment out of a row.
 pub fn take_payment_facts(view: &mut VisibleTransfer) -> PaymentFacts {
     let facts = *view.facts.take().unwrap_or_default();
-    let party = |it: gateway::Party| {
-        Some(Party {
-            name: it.name,
-            account_number: it.account_number,
-            bank: it.bank,
-            town: it.town,
-            country: it.country,
-        })
-        .filter(|it| *it != Party::default())
-    };
     PaymentFacts {
         transaction_id: view.transaction_id.map(Decimal),
         refund_of: facts.refund_of.map(|id| Decimal(id.0)),
         renewal_of: facts.renewal_of.map(|id| Decimal(id.0)),
         reference: view.reference.take().or(facts.inherited_reference),
         description: facts.description,
-        debtor: party(facts.debtor),
-        creditor: party(facts.creditor),
+        details: facts.details,
         inherited_metadata: Some(facts.inherited_metadata).filter(|it| !it.is_empty()),
         incomplete: facts.is_incomplete,
         pooled: facts.is_pooled,

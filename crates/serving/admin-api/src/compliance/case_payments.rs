@@ -59,8 +59,8 @@ pub(super) async fn of_case(
             amount: transfer.amount,
             debit_account_id: transfer.debit_account_id,
             credit_account_id: transfer.credit_account_id,
-            debtor: transfer.facts.debtor,
-            creditor: transfer.facts.creditor,
+            debtor: transfer.facts.details.debtor,
+            creditor: transfer.facts.details.creditor,
         };
         payments.insert(payment.id.0, payment);
     }

@@ -240,12 +240,13 @@ fn exemptions(
             .0
             .strip_prefix("metadata.")
             .is_some_and(|name| !name.is_empty() && !card_numbers::contains(name));
-        match is_member || gateway::EXEMPTABLE_FIELDS.contains(&field.0.as_str()) {
+        let is_detail = payments::details::Field::all().any(|it| it.to_string() == field.0);
+        match is_member || is_detail || gateway::EXEMPTABLE_FIELDS.contains(&field.0.as_str()) {
             true => Ok(field.0),
             false => Err(invalid_field(
                 &format!("exempt_fields/{index}"),
                 format!(
-                    "must be metadata.NAME, or one of {}",
+                    "must be metadata.NAME, a payment's detail such as creditor.name, or one of {}",
                     gateway::EXEMPTABLE_FIELDS.join(", ")
                 ),
             )),

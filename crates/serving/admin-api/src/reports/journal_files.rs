@@ -14,7 +14,10 @@ use api::service::state::ApiState;
 use api_types::journal_files::{EntryStatus, JournalFile, JournalFileEntry, JournalFilePosting};
 use api_types::values::{Decimal, SignedDecimal};
 use aws_lc_rs::digest::{Context, SHA256};
-use gateway::{AccountQuery, EntryOutcome, Gateway, JournalEntry, PaymentText, Permission, Request, action};
+use gateway::{
+    AccountQuery, EntryOutcome, Gateway, JournalEntry, PaymentText, Permission, Request, StatedPayment,
+    action,
+};
 use history::Filter;
 use ledger::{
     Account, AccountFlags, AccountId, Code, LedgerDescription, LedgerId, Posting, Side, SignedAmount,
@@ -22,6 +25,7 @@ use ledger::{
 use payments::accounting_files::{self, FileEntry, FilePosting};
 use payments::{LocatedError, PaymentsError, format_minor};
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 const FILE_BYTES_MAX: usize = 4 << 20;
 /// A text that matches this many accounts is ambiguous, even if most of them are closed.
@@ -211,7 +215,8 @@ impl Resolver<'_> {
         }
         let text = PaymentText {
             metadata: (!entry.description.is_empty())
-                .then(|| serde_json::json!({ "remittance": entry.description }).to_string()),
+                .then(|| serde_json::json!({ "remittance": entry.description }).to_string())
+                .map(|json| Arc::new(StatedPayment::read(json))),
             reference: Some(entry.number.clone()),
         };
         let view = JournalFileEntry {

@@ -13,6 +13,7 @@ use controls_state::accounting_dates::is_closing_entry;
 use controls_state::compliance::ChartEntry;
 use gateway::{Authors, DatedEntry, ReportCursor};
 use ledger::{TimestampNs, TransferId};
+use payments::details::Role;
 
 pub(super) fn parse_cursor(text: &str, is_by_date: bool) -> Result<ReportCursor, ApiError> {
     let time = |text: &str| params::uint64("page", Some(text)).map(TimestampNs);
@@ -91,7 +92,7 @@ fn entry_view(
     let (transfer, facts) = (&entry.row.transfer, entry.row.facts.as_deref());
     let parties = facts.map(|it| match it.is_pooled || chart.is_some() {
         true => it.holders.each_ref(),
-        false => [&it.debtor, &it.creditor],
+        false => Role::ALL.map(|role| it.details.party(role)),
     });
     let [debit, credit] =
         [(0, transfer.debit_account_id), (1, transfer.credit_account_id)].map(|(side, id)| {

@@ -6,6 +6,7 @@ mod authorization;
 use harness::certificates;
 mod connections;
 mod console;
+mod details;
 mod encrypted;
 mod feed;
 mod forwarding;

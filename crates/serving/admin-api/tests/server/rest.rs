@@ -107,15 +107,16 @@ async fn an_omitted_amount_posts_the_whole_hold_and_is_otherwise_rejected() {
 
 /// No omitted field is silently accepted as zero.
 #[tokio::test(flavor = "multi_thread")]
-async fn other_omitted_transfer_fields_are_rejected_by_name() {
+async fn other_omitted_transfer_fields_are_rejected_by_name_unless_they_have_a_default() {
     let server = server_with_accounts().await;
     let complete = json!({ "id": 1, "debit_account_id": 1, "credit_account_id": 3, "amount": 1, "ledger": 7, "code": 1 });
     for (name, result) in [
         ("id", "id_must_not_be_zero"),
         ("debit_account_id", "debit_account_id_must_not_be_zero"),
         ("credit_account_id", "credit_account_id_must_not_be_zero"),
-        ("ledger", "ledger_must_not_be_zero"),
-        ("code", "code_must_not_be_zero"),
+        // These two have defaults, which equal the values above.
+        ("ledger", "created"),
+        ("code", "exists"),
     ] {
         let mut incomplete = complete.clone();
         incomplete.as_object_mut().unwrap().remove(name);

@@ -1,6 +1,7 @@
 //! The `shanraq.v1` gRPC service: converts request messages to ledger types and builds the replies. Streaming
 //! methods have their own modules.
 
+mod details;
 mod feed;
 pub(crate) mod fuzzing;
 mod health;
@@ -17,19 +18,20 @@ mod transport;
 
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::{Call, RequestContext};
-use crate::service::reference::check_reference;
 use crate::service::shard_calls::names_all_shards;
 use crate::service::stages::{self, Stage};
 use crate::service::state::{ApiState, check_count};
 use crate::service::timeout_headers::grpc_timeout;
 use axum::http::HeaderMap;
+use details::text_from_wire;
 use futures::FutureExt as _;
-use gateway::{Filtered, PaymentText, Payments, RequestKey, StatedPayment, TransferResults};
+use gateway::{Filtered, PaymentText, Payments, RequestKey, TransferResults};
 use ledger::{
     Account, AccountId, Amount, Code, Events, LedgerDescription, LedgerId, Posting, Side, TransactionHead,
     TransactionOutcome, TransferId,
 };
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Instant;
 use tonic::{Request, Response, Status};
 use transport::Handoff;
@@ -173,7 +175,12 @@ impl Ledger for Service {
         self.handle(request, |call, request| async move {
             let (headers, _, request) = request.into_parts();
             let (mut head, postings) = transaction_from_wire(&request)?;
-            let text = payment_text(&request.metadata_json, || "metadata_json".to_owned())?;
+            let (stated, reference) =
+                text_from_wire(&request.metadata_json, request.details.as_ref(), str::to_owned)?;
+            let text = PaymentText {
+                metadata: stated.map(Arc::new),
+                reference,
+            };
             let kind_and_count = (RequestKind::Transaction, postings.len());
             let key = self
                 .state
@@ -379,27 +386,6 @@ fn fill_id(id: &mut u128, key: Option<&RequestKey>, index: u32) {
     }
 }
 
-/// Separates and validates the reference and the metadata in a payment's `metadata_json`.
-fn payment_text(text: &str, field_name: impl Fn() -> String) -> Result<PaymentText, ApiError> {
-    let parts = checked_parts(text, &field_name)?;
-    Ok(PaymentText {
-        metadata: compact_metadata(parts.json, field_name)?,
-        reference: parts.reference.map(str::to_owned),
-    })
-}
-
-fn checked_parts(
-    text: &str,
-    field_name: impl Fn() -> String,
-) -> Result<wire::reference::Parts<'_>, ApiError> {
-    let parts = wire::reference::split(text);
-    if let Some(reference) = parts.reference {
-        check_reference(reference)
-            .map_err(|detail| invalid_field(field_name(), format!("the reference {detail}")))?;
-    }
-    Ok(parts)
-}
-
 /// Converts metadata to its stored form. In protobuf, an empty string means no metadata.
 fn compact_metadata(json: &str, field_name: impl FnOnce() -> String) -> Result<Option<String>, ApiError> {
     if json.is_empty() {
@@ -441,16 +427,10 @@ fn transfers_from_wire(state: &ApiState, request: v1::CreateTransfersRequest) ->
         let path = |field: &str| format!("transfers[{index}].{field}");
         let transfer = convert::event_from_wire(event);
         transfers.push(transfer.map_err(|error| invalid_field(path(error.field), error.detail))?);
-        if !event.metadata_json.is_empty() {
-            let parts = checked_parts(&event.metadata_json, || path("metadata_json"))?;
-            if !parts.json.is_empty() {
-                let stated = StatedPayment::from_client(parts.json);
-                metadata.push((
-                    index,
-                    stated.map_err(|detail| invalid_field(path("metadata_json"), detail))?,
-                ));
-            }
-            references.extend(parts.reference.map(|reference| (index, reference.to_owned())));
+        if !event.metadata_json.is_empty() || event.details.is_some() {
+            let (stated, reference) = text_from_wire(&event.metadata_json, event.details.as_deref(), path)?;
+            metadata.extend(stated.map(|it| (index, it)));
+            references.extend(reference.map(|it| (index, it)));
         }
     }
     Ok(state.gateway.build_payments(transfers, metadata, references))

@@ -1,5 +1,6 @@
 //! The gRPC read calls, with protobuf conversion of filters and pages.
 
+use super::details::details_to_wire;
 use super::{Service, account_ids, invalid_field, transfer_ids};
 use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::Call;
@@ -34,13 +35,16 @@ impl Service {
         request: Request<v1::LookupRequest>,
     ) -> Result<v1::TransferPage, ApiError> {
         let ids = transfer_ids(request.get_ref())?;
-        transfer_page(
-            self.state
-                .gateway
-                .reads
-                .lookup_transfers(call.auth_request(), ids)
-                .await?,
-        )
+        let reads = &self.state.gateway.reads;
+        let found = reads.lookup_transfers(call.auth_request(), ids).await?;
+        let references = Vec::from_iter(found.items.iter().map(|it| it.reference.clone()));
+        let mut page = transfer_page(found)?;
+        for (stored, reference) in page.transfers.iter_mut().zip(references) {
+            if let Some(transfer) = &mut stored.transfer {
+                transfer.details = details_to_wire(&transfer.metadata_json, reference);
+            }
+        }
+        Ok(page)
     }
 
     pub(super) async fn read_accounting_dates(

@@ -1,5 +1,6 @@
 //! The gRPC calls for scheduled transfers and transfer states.
 
+use super::details::details_to_wire;
 use super::reads::metadata_string;
 use super::{Service, invalid_field, transfer_ids};
 use crate::error::{ApiError, ErrorLocation};
@@ -94,9 +95,11 @@ impl Service {
 
 fn scheduled_to_wire(visible: VisibleScheduledTransfer) -> Result<v1::ScheduledTransfer, ApiError> {
     let scheduled = visible.scheduled;
+    let metadata_json = metadata_string(scheduled.metadata)?;
     Ok(v1::ScheduledTransfer {
         transfer: Some(v1::Transfer {
-            metadata_json: metadata_string(scheduled.metadata)?,
+            details: details_to_wire(&metadata_json, scheduled.reference),
+            metadata_json,
             ..convert::event_to_wire(&scheduled.transfer)
         }),
         accepted: scheduled.accepted_at.0,

@@ -193,9 +193,16 @@ async fn create_transfers(
             transfer.id = TransferId(id);
         },
     );
+    if !batch.open_ledgers.is_empty() {
+        state
+            .gateway
+            .writes
+            .resolve_ledgers(call.auth_request(), &mut batch.events, &batch.open_ledgers)
+            .await?;
+    }
     let events = state
         .gateway
-        .build_transfers(batch.events, batch.metadata, batch.references);
+        .build_payments(batch.events, batch.stated, batch.references);
     let replies = state
         .gateway
         .writes

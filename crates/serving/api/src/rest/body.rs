@@ -21,9 +21,13 @@ pub enum Path<'p> {
 
 impl Path<'_> {
     pub fn invalid(&self, detail: impl Into<String>) -> ApiError {
+        ApiError::invalid_field(ErrorLocation::Pointer(self.pointer()), detail)
+    }
+
+    pub(crate) fn pointer(&self) -> String {
         let mut pointer = String::new();
         self.write_pointer(&mut pointer);
-        ApiError::invalid_field(ErrorLocation::Pointer(pointer), detail)
+        pointer
     }
 
     fn write_pointer(&self, pointer: &mut String) {
@@ -72,11 +76,16 @@ pub fn parse(body: &[u8]) -> Result<Value<'_>, ApiError> {
 
 /// Removes the members of an object that are `null`, for the operations in which `null` means absent.
 pub(crate) fn without_nulls(body: &[u8]) -> Result<Vec<u8>, ApiError> {
-    let members = parse(body)?.entries(&Path::Root)?.into_iter();
+    Ok(object_without_nulls(parse(body)?.entries(&Path::Root)?))
+}
+
+/// The JSON object of those members that are not `null`.
+pub(crate) fn object_without_nulls(members: Vec<(Cow<'_, str>, Value<'_>)>) -> Vec<u8> {
     let members = members
+        .into_iter()
         .filter(|(_, value)| value.text() != "null")
         .map(|(name, value)| format!("{}:{}", serde_json::Value::from(name), value.text()));
-    Ok(format!("{{{}}}", members.collect::<Vec<_>>().join(",")).into_bytes())
+    format!("{{{}}}", members.collect::<Vec<_>>().join(",")).into_bytes()
 }
 
 /// Strips the position that `serde_json` appends, because the error has separate fields for it.

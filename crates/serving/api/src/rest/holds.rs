@@ -9,13 +9,13 @@ use crate::rest::endpoint::Endpoint;
 use crate::rest::input::Input;
 use crate::rest::params;
 use crate::rest::reply::RestResult;
-use crate::rest::transfers::{BOOKED, FollowUpCall, follow_up_response};
+use crate::rest::transfers::{BOOKED, FollowUpCall, follow_up_response, follow_up_text};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
 use api_types::transactions::{AdjustHold, CaptureTransaction, VoidTransaction};
 use api_types::transfers::Booking;
-use api_types::values::{Id, Metadata};
-use gateway::{HoldChange, Permission, action};
+use api_types::values::Id;
+use gateway::{HoldChange, PaymentText, Permission, action};
 use ledger::TransferId;
 
 const RELEASED: (u16, &str) = (201, "This request released the money.");
@@ -62,9 +62,9 @@ impl FollowUpCall<'_> {
         held: Held,
         change: HoldChange,
         id: Option<Id>,
-        metadata: Option<Metadata>,
+        text: PaymentText,
     ) -> RestResult<Booking> {
-        let follow_up = self.follow_up(change.key_scope(), id, metadata).await?;
+        let follow_up = self.follow_up(change.key_scope(), id, text).await?;
         let (gateway, request) = (&self.state.gateway, self.call.auth_request());
         let result = match held {
             Held::Transaction => {
@@ -91,7 +91,10 @@ async fn capture(
     mut input: Input<CaptureTransaction>,
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
-    let body = input.read(&state, &call).await?.parse_with_nulls()?;
+    let body = input
+        .read(&state, &call)
+        .await?
+        .parse_with_details(|it| &mut it.details)?;
     let origin = FollowUpCall {
         state: &state,
         call: &call,
@@ -102,7 +105,8 @@ async fn capture(
         portion: origin.portion(body.amount, body.accounts, body.transfers).await?,
         is_final: body.is_final != Some(false),
     };
-    origin.change(held, change, body.id, body.metadata).await
+    let text = follow_up_text(&body.details, body.metadata)?;
+    origin.change(held, change, body.id, text).await
 }
 
 async fn void(
@@ -112,16 +116,18 @@ async fn void(
     mut input: Input<VoidTransaction>,
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
-    let body = input.read(&state, &call).await?.parse_with_nulls()?;
+    let body = input
+        .read(&state, &call)
+        .await?
+        .parse_with_details(|it| &mut it.details)?;
     let origin = FollowUpCall {
         state: &state,
         call: &call,
         headers: &input.headers,
         original,
     };
-    origin
-        .change(held, HoldChange::Void, body.id, body.metadata)
-        .await
+    let text = follow_up_text(&body.details, body.metadata)?;
+    origin.change(held, HoldChange::Void, body.id, text).await
 }
 
 async fn adjust(
@@ -157,7 +163,7 @@ async fn adjust(
         timeout: body.timeout,
     };
     origin
-        .change(held, change, body.id, None)
+        .change(held, change, body.id, PaymentText::default())
         .await
         .map_err(in_terms_of_adjustment)
 }

@@ -1,5 +1,6 @@
 //! What a handler gets of a request. It reads the body itself, after any checks that need none.
 
+use super::body::{Path, object_without_nulls, parse};
 use super::deserializer::{from_body, from_body_with_nulls};
 use super::params;
 use crate::error::ApiError;
@@ -7,6 +8,7 @@ use crate::service::call::Call;
 use crate::service::receive::receive_body;
 use crate::service::stages::{self, Stage};
 use crate::service::state::ApiState;
+use api_types::payments::PaymentDetails;
 use axum::body::{Body, Bytes};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri};
@@ -127,6 +129,21 @@ impl<B: DeserializeOwned> JsonBody<B> {
     /// See [`from_body_with_nulls`].
     pub fn parse_with_nulls(&self) -> Result<B, ApiError> {
         from_body_with_nulls(&self.bytes)
+    }
+
+    /// Like [`Self::parse_with_nulls`], for a body into which the details of a payment are flattened.
+    pub(super) fn parse_with_details(
+        &self,
+        details_of: fn(&mut B) -> &mut PaymentDetails,
+    ) -> Result<B, ApiError> {
+        let members = parse(&self.bytes)?.entries(&Path::Root)?.into_iter();
+        let (details, own): (Vec<_>, Vec<_>) =
+            members.partition(|(name, _)| PaymentDetails::FIELD_NAMES.contains(&&**name));
+        let mut body: B = from_body(&object_without_nulls(own))?;
+        if !details.is_empty() {
+            *details_of(&mut body) = from_body(&object_without_nulls(details))?;
+        }
+        Ok(body)
     }
 }
 

@@ -7,6 +7,7 @@ mod accounts;
 mod batches;
 pub mod body;
 pub mod deserializer;
+mod details;
 pub mod endpoint;
 mod events;
 mod holds;

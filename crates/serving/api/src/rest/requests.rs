@@ -1,16 +1,25 @@
 //! Parses and validates REST request bodies into ledger types. Performs no I/O.
 
+mod transfers;
+
+pub use transfers::{ParsedTransfer, TRANSFER_FIELDS, parse_transfer, parse_transfers};
+
 use crate::error::ApiError;
-use crate::rest::body::{Path, Value, parse, without_nulls};
+use crate::rest::body::{Path, Value, parse};
+use crate::rest::details::{self, DETAIL_COUNT, with_detail_names};
 use crate::service::page::{self, Kind, LIMIT_DEFAULT};
 use crate::service::reference::check_reference;
 use crate::service::time;
-use gateway::{PaymentText, PostingNames};
+use gateway::{OpenLedger, PaymentText, PostingNames, StatedPayment};
 use ledger::{
     Account, AccountFlags, AccountId, Amount, Balances, Code, EVENTS_PER_REQUEST_MAX, LedgerDescription,
-    LedgerId, Posting, Side, TimestampNs, TransactionHead, Transfer, TransferFlags, TransferId,
+    LedgerId, Posting, Side, TimestampNs, TransactionHead,
 };
+use std::sync::Arc;
 use wire::flags;
+
+/// The code of a transfer or a transaction that states none.
+const DEFAULT_CODE: Code = Code(1);
 
 /// Fields of an account.
 pub const ACCOUNT_FIELDS: [&str; 13] = [
@@ -29,28 +38,8 @@ pub const ACCOUNT_FIELDS: [&str; 13] = [
     "metadata",
 ];
 
-/// Fields of a transfer.
-pub const TRANSFER_FIELDS: [&str; 16] = [
-    "id",
-    "debit_account_id",
-    "credit_account_id",
-    "amount",
-    "pending_id",
-    "user_data_128",
-    "user_data_64",
-    "user_data_32",
-    "timeout",
-    "ledger",
-    "code",
-    "flags",
-    "timestamp",
-    "not_before",
-    "metadata",
-    "reference",
-];
-
 /// Fields of a transaction.
-pub const TRANSACTION_FIELDS: [&str; 13] = [
+pub const TRANSACTION_FIELDS: [&str; 13 + DETAIL_COUNT] = with_detail_names(&[
     "id",
     "postings",
     "currency",
@@ -64,7 +53,7 @@ pub const TRANSACTION_FIELDS: [&str; 13] = [
     "timeout",
     "accounting_date",
     "closing_entry",
-];
+]);
 
 /// Fields of a posting.
 pub const POSTING_FIELDS: [&str; 6] = [
@@ -98,10 +87,14 @@ pub const DESCRIPTION_FIELDS: [&str; 3] = ["name", "currency", "scale"];
 pub struct Batch<E> {
     /// In request order.
     pub events: Vec<E>,
-    /// Event index and metadata in stored form, in ascending index order.
+    /// For accounts: event index and metadata in stored form, in ascending index order.
     pub metadata: Vec<(u32, String)>,
-    /// Event index and reference, in ascending index order. Accounts have none.
+    /// For transfers: the same, including their details.
+    pub stated: Vec<(u32, StatedPayment)>,
+    /// For transfers: event index and reference, in ascending index order.
     pub references: Vec<(u32, String)>,
+    /// The transfers whose ledger has yet to be found, or compared with their currency.
+    pub open_ledgers: Vec<OpenLedger>,
     /// The indexes of events without an id, in ascending order.
     pub indexes_without_id: Vec<u32>,
 }
@@ -115,8 +108,7 @@ pub struct ParsedTransaction {
     /// An account or a ledger that is given by name is still 0.
     pub postings: Vec<Posting>,
     pub names: Vec<PostingNames>,
-    pub metadata: Option<String>,
-    pub reference: Option<String>,
+    pub text: PaymentText,
     /// Set if the transaction is a hold: the seconds until it expires, or 0 for never.
     pub hold_timeout: Option<u32>,
     pub accounting_date: Option<jiff::civil::Date>,
@@ -182,13 +174,39 @@ impl<'a, 'p, const N: usize> FieldReader<'a, 'p, N> {
     }
 
     fn code(&self) -> Result<Code, ApiError> {
-        let code = self.small_integer("code", u32::from(u16::MAX))?;
+        self.code_or(Code(0))
+    }
+
+    fn code_or(&self, default: Code) -> Result<Code, ApiError> {
+        let Some((value, path)) = self.value("code") else {
+            return Ok(default);
+        };
+        let code = value.small_integer(&path, u32::from(u16::MAX))?;
         Ok(Code(u16::try_from(code).expect("the code fits u16")))
     }
 
     fn text(&self, name: &str) -> Result<Option<String>, ApiError> {
         let text = self.value(name).map(|(value, path)| value.string(&path));
         Ok(text.transpose()?.map(std::borrow::Cow::into_owned))
+    }
+
+    fn metadata(&self) -> Result<Option<String>, ApiError> {
+        let metadata = self.value("metadata").map(|(value, path)| value.metadata(&path));
+        metadata.transpose()
+    }
+
+    /// The table must end with the names of the details.
+    fn stated_payment(&self) -> Result<Option<StatedPayment>, ApiError> {
+        let texts = details::texts(&self.values[N - DETAIL_COUNT..], &self.path)?;
+        let texts = texts.iter().map(|(field, text)| (*field, &**text));
+        details::stated_payment(texts, self.metadata()?, &self.path)
+    }
+
+    fn payment_text(&self) -> Result<PaymentText, ApiError> {
+        Ok(PaymentText {
+            metadata: self.stated_payment()?.map(Arc::new),
+            reference: self.reference()?,
+        })
     }
 
     fn reference(&self) -> Result<Option<String>, ApiError> {
@@ -264,146 +282,72 @@ fn parse_array_body<'a>(body: &'a [u8], name: &'static str) -> Result<Vec<Value<
     Ok(elements)
 }
 
+/// `read_rest` adds what else the event with an index has, after that event has joined the batch.
 fn parse_batch<'a, const N: usize, E>(
     body: &'a [u8],
     array_name: &'static str,
     field_names: &[&'static str; N],
     read_event: impl Fn(&FieldReader<'a, '_, N>) -> Result<E, ApiError>,
+    read_rest: impl Fn(&FieldReader<'a, '_, N>, u32, &mut Batch<E>) -> Result<(), ApiError>,
 ) -> Result<Batch<E>, ApiError> {
     let elements = parse_array_body(body, array_name)?;
     let mut batch = Batch {
         events: Vec::with_capacity(elements.len()),
         metadata: Vec::new(),
+        stated: Vec::new(),
         references: Vec::new(),
+        open_ledgers: Vec::new(),
         indexes_without_id: Vec::new(),
     };
     let array_path = Path::Key(&Path::Root, array_name);
-    let has_references = field_names.contains(&"reference");
     for (position, (index, element)) in (0u32..).zip(elements).enumerate() {
         let reader = FieldReader::new(element, Path::Index(&array_path, position), field_names)?;
         batch.events.push(read_event(&reader)?);
         if reader.value("id").is_none() {
             batch.indexes_without_id.push(index);
         }
-        if let Some((value, path)) = reader.value("metadata") {
-            batch.metadata.push((index, value.metadata(&path)?));
-        }
-        if has_references && let Some(reference) = reader.reference()? {
-            batch.references.push((index, reference));
-        }
+        read_rest(&reader, index, &mut batch)?;
     }
     Ok(batch)
 }
 
 /// `{"accounts": […]}`
 pub fn parse_accounts(body: &[u8]) -> Result<Batch<Account>, ApiError> {
-    parse_batch(body, "accounts", &ACCOUNT_FIELDS, |fields| {
-        Ok(Account {
-            id: AccountId(fields.id("id")?),
-            balances: Balances {
-                debits_pending: Amount(fields.u128("debits_pending")?),
-                debits_posted: Amount(fields.u128("debits_posted")?),
-                credits_pending: Amount(fields.u128("credits_pending")?),
-                credits_posted: Amount(fields.u128("credits_posted")?),
-            },
-            user_data_128: fields.id("user_data_128")?,
-            user_data_64: fields.u64("user_data_64")?,
-            user_data_32: fields.small_integer("user_data_32", u32::MAX)?,
-            ledger: LedgerId(fields.small_integer("ledger", u32::MAX)?),
-            code: fields.code()?,
-            flags: AccountFlags::from_bits_retain(
-                fields
-                    .value("flags")
-                    .map_or(Ok(0), |(value, path)| value.flags(&path, flags::account_names()))?,
-            ),
-            timestamp: fields.import_timestamp()?,
-        })
-    })
+    parse_batch(
+        body,
+        "accounts",
+        &ACCOUNT_FIELDS,
+        read_account,
+        |fields, index, batch| {
+            batch
+                .metadata
+                .extend(fields.metadata()?.map(|json| (index, json)));
+            Ok(())
+        },
+    )
 }
 
-/// `{"transfers": […]}`
-pub fn parse_transfers(body: &[u8]) -> Result<Batch<Transfer>, ApiError> {
-    parse_batch(body, "transfers", &TRANSFER_FIELDS, read_transfer)
-}
-
-/// One transfer, with its text. `null` counts as absent, and the id is 0 if there is none.
-pub fn parse_transfer(body: &[u8]) -> Result<(Transfer, PaymentText), ApiError> {
-    let body = without_nulls(body)?;
-    let fields = FieldReader::new(parse(&body)?, Path::Root, &TRANSFER_FIELDS)?;
-    let transfer = read_transfer(&fields)?;
-    if transfer.flags.contains(TransferFlags::LINKED) {
-        let detail = "must not contain `linked`; use /v1/transactions or /v1/transfers for several transfers";
-        return Err(Path::Key(&Path::Root, "flags").invalid(detail));
-    }
-    let metadata = fields
-        .value("metadata")
-        .map(|(value, path)| value.metadata(&path));
-    let text = PaymentText {
-        metadata: metadata.transpose()?,
-        reference: fields.reference()?,
-    };
-    Ok((transfer, text))
-}
-
-#[inline]
-fn read_transfer(fields: &FieldReader<'_, '_, { TRANSFER_FIELDS.len() }>) -> Result<Transfer, ApiError> {
-    let flags = TransferFlags::from_bits_retain(
-        fields
-            .value("flags")
-            .map_or(Ok(0), |(value, path)| value.flags(&path, flags::transfer_names()))?,
-    );
-    Ok(Transfer {
-        id: TransferId(fields.id("id")?),
-        debit_account_id: AccountId(fields.id("debit_account_id")?),
-        credit_account_id: AccountId(fields.id("credit_account_id")?),
-        amount: requested_amount(fields, flags)?,
-        pending_id: TransferId(fields.id("pending_id")?),
+fn read_account(fields: &FieldReader<'_, '_, { ACCOUNT_FIELDS.len() }>) -> Result<Account, ApiError> {
+    Ok(Account {
+        id: AccountId(fields.id("id")?),
+        balances: Balances {
+            debits_pending: Amount(fields.u128("debits_pending")?),
+            debits_posted: Amount(fields.u128("debits_posted")?),
+            credits_pending: Amount(fields.u128("credits_pending")?),
+            credits_posted: Amount(fields.u128("credits_posted")?),
+        },
         user_data_128: fields.id("user_data_128")?,
         user_data_64: fields.u64("user_data_64")?,
         user_data_32: fields.small_integer("user_data_32", u32::MAX)?,
-        timeout: fields.small_integer("timeout", u32::MAX)?,
         ledger: LedgerId(fields.small_integer("ledger", u32::MAX)?),
         code: fields.code()?,
-        flags: match fields.value("not_before") {
-            Some(_) => flags | TransferFlags::SCHEDULED,
-            None => flags,
-        },
-        timestamp: requested_timestamp(fields, flags)?,
+        flags: AccountFlags::from_bits_retain(
+            fields
+                .value("flags")
+                .map_or(Ok(0), |(value, path)| value.flags(&path, flags::account_names()))?,
+        ),
+        timestamp: fields.import_timestamp()?,
     })
-}
-
-/// A transfer's timestamp: the original time if it is imported, or the due time if it is scheduled.
-fn requested_timestamp<const N: usize>(
-    fields: &FieldReader<'_, '_, N>,
-    flags: TransferFlags,
-) -> Result<TimestampNs, ApiError> {
-    let not_before = fields.query_timestamp("not_before")?;
-    if fields.value("not_before").is_none() && !flags.contains(TransferFlags::SCHEDULED) {
-        return fields.import_timestamp();
-    }
-    match fields.import_timestamp()? {
-        TimestampNs(0) => Ok(not_before),
-        _ => Err(Path::Key(&fields.path, "timestamp")
-            .invalid("must be omitted for a scheduled transfer; use not_before")),
-    }
-}
-
-/// An omitted amount never means "move nothing": a post or void applies to the whole hold, and any other
-/// transfer is rejected.
-fn requested_amount<const N: usize>(
-    fields: &FieldReader<'_, '_, N>,
-    flags: TransferFlags,
-) -> Result<Amount, ApiError> {
-    if let Some(amount) = fields.optional_amount()? {
-        return Ok(amount);
-    }
-    if flags.contains(TransferFlags::VOID_PENDING_TRANSFER) {
-        return Ok(Amount(0));
-    }
-    if flags.contains(TransferFlags::POST_PENDING_TRANSFER) {
-        return Ok(Amount::ALL);
-    }
-    Err(Path::Key(&fields.path, "amount").invalid("is missing"))
 }
 
 /// A calendar day.
@@ -437,14 +381,10 @@ pub fn parse_transaction(body: &[u8]) -> Result<ParsedTransaction, ApiError> {
         names.extend(posting_names(&posting, index, default_currency.as_deref())?);
         postings.push(parse_posting(&posting)?);
     }
-    let metadata = fields
-        .value("metadata")
-        .map(|(value, path)| value.metadata(&path))
-        .transpose()?;
     Ok(ParsedTransaction {
         head: TransactionHead {
             id: fields.id("id")?,
-            code: fields.code()?,
+            code: fields.code_or(DEFAULT_CODE)?,
             user_data_128: fields.id("user_data_128")?,
             user_data_64: fields.u64("user_data_64")?,
             user_data_32: fields.small_integer("user_data_32", u32::MAX)?,
@@ -452,8 +392,7 @@ pub fn parse_transaction(body: &[u8]) -> Result<ParsedTransaction, ApiError> {
         has_id: fields.value("id").is_some(),
         postings,
         names,
-        metadata,
-        reference: fields.reference()?,
+        text: fields.payment_text()?,
         hold_timeout: fields.hold_timeout()?,
         accounting_date: fields.accounting_date()?,
         is_closing_entry: fields.is_closing_entry()?,

@@ -11,6 +11,7 @@ use crate::service::call::Call;
 use crate::service::page;
 use crate::service::state::{ApiState, check_count};
 use crate::views::{FlagNames, decimal64, raw_metadata};
+use api_types::payments::PaymentDetails;
 use api_types::queries::Lookup;
 use api_types::schedule::IdState;
 use api_types::schedule::{
@@ -20,6 +21,7 @@ use api_types::values::Decimal;
 use gateway::{Permission, VisibleScheduledTransfer, action};
 use ledger::{AccountId, TransferId};
 use node::ScheduledQuery;
+use payment_view::Fields;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use wire::flags;
@@ -173,12 +175,17 @@ fn scheduled_view(visible: VisibleScheduledTransfer) -> Result<impl Serialize, A
         #[serde(skip_serializing_if = "Option::is_none")]
         reference: Option<String>,
         #[serde(skip_serializing_if = "Option::is_none")]
+        description: Option<String>,
+        #[serde(flatten)]
+        details: PaymentDetails,
+        #[serde(skip_serializing_if = "Option::is_none")]
         metadata: Option<Box<RawValue>>,
         #[serde(skip_serializing_if = "Option::is_none")]
         metadata_withheld: Option<&'static str>,
     }
     let waiting = visible.scheduled;
     let transfer = &waiting.transfer;
+    let fields = Fields::parse(waiting.metadata.as_deref().unwrap_or_default());
     Ok(ScheduledView {
         id: Decimal(transfer.id.0),
         debit_account_id: Decimal(transfer.debit_account_id.0),
@@ -195,6 +202,8 @@ fn scheduled_view(visible: VisibleScheduledTransfer) -> Result<impl Serialize, A
         accepted: decimal64(waiting.accepted_at.0),
         author: visible.author,
         reference: waiting.reference,
+        description: fields.description(),
+        details: fields.details(),
         metadata: raw_metadata(waiting.metadata)?,
         metadata_withheld: waiting.withheld.map(node::Withheld::name),
     })

@@ -10,7 +10,7 @@ use crate::rest::input::Input;
 use crate::rest::params;
 use crate::rest::reply::RestResult;
 use crate::rest::requests::ParsedTransaction;
-use crate::rest::transfers::{BOOKED, FollowUpCall, follow_up_response};
+use crate::rest::transfers::{BOOKED, FollowUpCall, follow_up_response, follow_up_text};
 use crate::service::call::Call;
 use crate::service::state::{ApiState, split_transaction};
 use api_types::transactions::{AccountAmount, RefundTransaction, TransferAmount};
@@ -55,11 +55,7 @@ pub(super) async fn legs_and_text(
             leg.timeout = timeout;
         }
     }
-    let text = PaymentText {
-        metadata: parsed.metadata.clone(),
-        reference: parsed.reference.clone(),
-    };
-    Ok((legs, text))
+    Ok((legs, std::mem::take(&mut parsed.text)))
 }
 
 impl FollowUpCall<'_> {
@@ -118,7 +114,10 @@ async fn refund_transaction(
     mut input: Input<RefundTransaction>,
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
-    let body = input.read(&state, &call).await?.parse_with_nulls()?;
+    let body = input
+        .read(&state, &call)
+        .await?
+        .parse_with_details(|it| &mut it.details)?;
     let origin = FollowUpCall {
         state: &state,
         call: &call,
@@ -126,7 +125,8 @@ async fn refund_transaction(
         original,
     };
     let portion = origin.portion(body.amount, body.accounts, body.transfers).await?;
-    let refund = origin.follow_up(KeyScope::Refund, body.id, body.metadata).await?;
+    let text = follow_up_text(&body.details, body.metadata)?;
+    let refund = origin.follow_up(KeyScope::Refund, body.id, text).await?;
     let result = state
         .gateway
         .writes
@@ -141,7 +141,10 @@ async fn reverse_transaction(
     mut input: Input<CreateReversal>,
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
-    let body = input.read(&state, &call).await?.parse_with_nulls()?;
+    let body = input
+        .read(&state, &call)
+        .await?
+        .parse_with_details(|it| &mut it.details)?;
     if body.whole_transaction == Some(false) {
         let detail = "must not be false here; use /v1/transactions/{id}/refunds to refund a part";
         return Err(BodyPath::Key(&BodyPath::Root, "whole_transaction").invalid(detail));

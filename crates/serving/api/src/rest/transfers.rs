@@ -9,11 +9,12 @@ use crate::rest::endpoint::Endpoint;
 use crate::rest::input::Input;
 use crate::rest::reply::{RestResult, json_response, rendered_response};
 use crate::rest::transactions::legs_and_text;
-use crate::rest::{params, requests};
+use crate::rest::{details, params, requests};
 use crate::service::call::Call;
 use crate::service::idempotency::idempotency_key;
 use crate::service::state::ApiState;
 use crate::views::{decimal64, net_balance};
+use api_types::payments::PaymentDetails;
 use api_types::transactions::CreateTransaction;
 use api_types::transfers::{
     Booking, CreateRefund, CreateReversal, HoldStatus, NewTransfer, Preview, PreviewedAccount, StoredTransfer,
@@ -27,6 +28,7 @@ use ledger::{
     Amount, CreateTransferResult, TransactionOutcome, Transfer, TransferFlags, TransferId, TransferReply,
 };
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use wire::keys::RequestKind;
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -105,10 +107,27 @@ fn is_accepted(reply: &TransferReply) -> bool {
     )
 }
 
+/// The transfer in a body, with its ledger, and its text.
+async fn transfer_and_text(
+    state: &ApiState,
+    call: &Call,
+    body: &[u8],
+) -> Result<(Transfer, PaymentText), ApiError> {
+    let parsed = requests::parse_transfer(body)?;
+    let mut transfers = [parsed.transfer];
+    if let Some(open) = parsed.open_ledger {
+        let writes = &state.gateway.writes;
+        writes
+            .resolve_ledgers(call.auth_request(), &mut transfers, &[open])
+            .await?;
+    }
+    Ok((transfers[0], parsed.text))
+}
+
 async fn put_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>) -> RestResult<Booking> {
     let id = TransferId(params::path_id(&input.path_value)?);
     let body = input.read(&state, &call).await?;
-    let (transfer, text) = requests::parse_transfer(&body.bytes)?;
+    let (transfer, text) = transfer_and_text(&state, &call, &body.bytes).await?;
     if ![TransferId(0), id].contains(&transfer.id) {
         return Err(
             BodyPath::Key(&BodyPath::Root, "id").invalid("must be omitted, or equal the id in the path")
@@ -182,6 +201,18 @@ pub(super) async fn repeated_hold_state(
         .to_owned())
 }
 
+/// The text of a capture, a void, a refund or a reversal.
+pub(super) fn follow_up_text(
+    typed: &PaymentDetails,
+    metadata: Option<Metadata>,
+) -> Result<PaymentText, ApiError> {
+    let stated = details::stated_payment(typed.texts(), metadata.map(|json| json.0), &BodyPath::Root)?;
+    Ok(PaymentText {
+        metadata: stated.map(Arc::new),
+        reference: None,
+    })
+}
+
 /// A request that acts on an earlier transfer or transaction, before its body is interpreted.
 pub(super) struct FollowUpCall<'a> {
     pub state: &'a ApiState,
@@ -195,7 +226,7 @@ impl FollowUpCall<'_> {
         &self,
         scope: KeyScope,
         id: Option<Id>,
-        metadata: Option<Metadata>,
+        text: PaymentText,
     ) -> Result<FollowUp, ApiError> {
         let invalid_id = |detail| Err(BodyPath::Key(&BodyPath::Root, "id").invalid(detail));
         let key = idempotency_key(self.headers)?;
@@ -213,10 +244,7 @@ impl FollowUpCall<'_> {
         };
         Ok(FollowUp {
             id,
-            text: PaymentText {
-                metadata: metadata.map(|json| json.0),
-                reference: None,
-            },
+            text,
             accounting_date: None,
             idempotency_key: key.map(<[u8]>::to_vec),
         })
@@ -225,9 +253,10 @@ impl FollowUpCall<'_> {
     pub(super) async fn reversal(&self, body: CreateReversal) -> Result<FollowUp, ApiError> {
         let path = BodyPath::Key(&BodyPath::Root, "accounting_date");
         let date = body.accounting_date.map(|text| requests::parse_day(&text, &path));
+        let text = follow_up_text(&body.details, body.metadata)?;
         Ok(FollowUp {
             accounting_date: date.transpose()?,
-            ..self.follow_up(KeyScope::Refund, body.id, body.metadata).await?
+            ..self.follow_up(KeyScope::Refund, body.id, text).await?
         })
     }
 }
@@ -274,7 +303,12 @@ fn response_with_amount(id: u128, chain: &TransactionResult, amount: Option<u128
 
 async fn refund_transfer(state: ApiState, call: Call, mut input: Input<CreateRefund>) -> RestResult<Booking> {
     let original = TransferId(params::path_id(&input.path_value)?);
-    let CreateRefund { id, amount, metadata } = input.read(&state, &call).await?.parse_with_nulls()?;
+    let body = input
+        .read(&state, &call)
+        .await?
+        .parse_with_details(|it| &mut it.details)?;
+    let (id, amount) = (body.id, body.amount);
+    let text = follow_up_text(&body.details, body.metadata)?;
     if amount.0 == 0 {
         return Err(BodyPath::Key(&BodyPath::Root, "amount").invalid("must be above 0"));
     }
@@ -284,7 +318,7 @@ async fn refund_transfer(state: ApiState, call: Call, mut input: Input<CreateRef
         headers: &input.headers,
         original: original.0,
     };
-    let refund = origin.follow_up(KeyScope::Refund, id, metadata).await?;
+    let refund = origin.follow_up(KeyScope::Refund, id, text).await?;
     let result = state
         .gateway
         .writes
@@ -299,7 +333,10 @@ async fn reverse_transfer(
     mut input: Input<CreateReversal>,
 ) -> RestResult<Booking> {
     let original = TransferId(params::path_id(&input.path_value)?);
-    let body = input.read(&state, &call).await?.parse_with_nulls()?;
+    let body = input
+        .read(&state, &call)
+        .await?
+        .parse_with_details(|it| &mut it.details)?;
     let is_whole = body.whole_transaction;
     let origin = FollowUpCall {
         state: &state,
@@ -331,7 +368,7 @@ fn unused_id() -> u128 {
 
 async fn preview_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>) -> RestResult<Preview> {
     let body = input.read(&state, &call).await?;
-    let (mut transfer, text) = requests::parse_transfer(&body.bytes)?;
+    let (mut transfer, text) = transfer_and_text(&state, &call, &body.bytes).await?;
     if transfer.id.0 == 0 {
         transfer.id.0 = unused_id();
     }

@@ -300,13 +300,13 @@ impl AccountView<'_> {
             true => (
                 Side::Debit,
                 row.credit_account_id,
-                &row.facts.creditor,
+                &row.facts.details.creditor,
                 row.debit_account,
             ),
             false => (
                 Side::Credit,
                 row.debit_account_id,
-                &row.facts.debtor,
+                &row.facts.details.debtor,
                 row.credit_account,
             ),
         };

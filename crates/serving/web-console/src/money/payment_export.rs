@@ -44,8 +44,8 @@ struct Export {
 impl Export {
     fn cells(&self, payment: &Payment, row: &StoredTransfer) -> [Cell; 14] {
         let v = &self.v;
-        let payer = row.facts.debtor.clone().unwrap_or_default();
-        let payee = row.facts.creditor.clone().unwrap_or_default();
+        let payer = row.facts.details.debtor.clone().unwrap_or_default();
+        let payee = row.facts.details.creditor.clone().unwrap_or_default();
         [
             Cell::text(v.local_time(row.timestamp.0).strftime("%F %T %:z")),
             Cell::Text(Effect::of(row).name(v)),

@@ -196,7 +196,12 @@ pub(super) fn party_facts(v: &Visitor, directory: &Directory, transfer: &Payment
         ),
         (
             t!(v, "transfer-payer"),
-            stated_party(v, directory, transfer.debit_account_id, &transfer.facts.debtor),
+            stated_party(
+                v,
+                directory,
+                transfer.debit_account_id,
+                &transfer.facts.details.debtor,
+            ),
         ),
         (
             t!(v, "transfer-to"),
@@ -204,7 +209,12 @@ pub(super) fn party_facts(v: &Visitor, directory: &Directory, transfer: &Payment
         ),
         (
             t!(v, "transfer-payee"),
-            stated_party(v, directory, transfer.credit_account_id, &transfer.facts.creditor),
+            stated_party(
+                v,
+                directory,
+                transfer.credit_account_id,
+                &transfer.facts.details.creditor,
+            ),
         ),
         (
             t!(v, "money-reference"),

@@ -1,7 +1,7 @@
 //! The list of recent transfers, and the parts of it that other pages reuse.
 
 use super::accounts::{page_links, page_query};
-use super::directory::{Directory, account_name, account_number};
+use super::directory::{Directory, account_name, account_number, metadata_text};
 use crate::controls::label;
 use crate::layout::PageResult;
 use crate::params::Params;
@@ -54,7 +54,12 @@ impl From<&ScheduledTransfer> for Payment {
             ledger: row.ledger,
             metadata: row.metadata.clone(),
             metadata_withheld: row.metadata_withheld.clone(),
-            facts: own_facts(&row.metadata, row.reference.clone()),
+            facts: PaymentFacts {
+                reference: row.reference.clone(),
+                description: row.description.clone(),
+                details: row.details.clone(),
+                ..PaymentFacts::default()
+            },
         }
     }
 }
@@ -137,26 +142,13 @@ pub(super) fn state_badge(v: &Visitor, state: PaymentState) -> Html {
     ui::badge(tone, &state_name(v, state))
 }
 
-/// The facts of a drafted or scheduled transfer, for which the API reports none.
+/// The facts of a drafted transfer, for which the API reports none. `metadata` is that of its form.
 pub(super) fn own_facts(metadata: &Option<Value>, reference: Option<String>) -> PaymentFacts {
     PaymentFacts {
-        description: metadata.as_ref().map(own_description),
+        description: metadata_text(metadata, "remittance").map(str::to_owned),
         reference,
         ..PaymentFacts::default()
     }
-}
-
-fn own_description(metadata: &Value) -> String {
-    let lines: Vec<&str> = metadata["remittance"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
-        .collect();
-    let text = metadata["remittance"]
-        .as_str()
-        .or(metadata["description"].as_str());
-    text.map_or_else(|| lines.join(" "), |text| text.replace('\n', " "))
 }
 
 /// The text of a transfer, or why it is withheld.
@@ -242,8 +234,8 @@ pub(crate) fn counterparty(
 /// The cell that names both accounts and the description.
 pub(super) fn parties(v: &Visitor, directory: &Directory, row: &Payment, effect: Effect) -> Html {
     html! {
-        (party_link(v, directory, row.debit_account_id, &row.facts.debtor)) span.muted { " → " }
-        (counterparty(v, directory, row.credit_account_id, &row.facts.creditor, row.facts.pooled)) " " (effect.badge(v))
+        (party_link(v, directory, row.debit_account_id, &row.facts.details.debtor)) span.muted { " → " }
+        (counterparty(v, directory, row.credit_account_id, &row.facts.details.creditor, row.facts.pooled)) " " (effect.badge(v))
         (text_lines(v, &row.facts, &row.metadata_withheld))
     }
 }

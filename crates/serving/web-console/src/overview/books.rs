@@ -124,8 +124,8 @@ async fn transfer_table(v: &Visitor) -> Result<Html, Problem> {
             @let id = if is_expiry { transfer.pending_id } else { transfer.id };
             tr {
                 td { a href={ "/console/transfers/" (id) } { (v.time(transfer.timestamp)) } }
-                td.secondary { (party_link(v, &directory, transfer.debit_account_id, &transfer.facts.debtor)) }
-                td { (counterparty(v, &directory, transfer.credit_account_id, &transfer.facts.creditor, transfer.facts.pooled)) }
+                td.secondary { (party_link(v, &directory, transfer.debit_account_id, &transfer.facts.details.debtor)) }
+                td { (counterparty(v, &directory, transfer.credit_account_id, &transfer.facts.details.creditor, transfer.facts.pooled)) }
                 td.number {
                     @if is_expiry || transfer.has_flag("void_pending_transfer") {
                         (ui::badge(Tone::Neutral, &t!(v, "overview-released"))) " "

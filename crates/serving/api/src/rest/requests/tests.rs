@@ -1,4 +1,6 @@
+use super::transfers::FIRST_TEXT_FIELD;
 use super::*;
+use ledger::{Transfer, TransferFlags, TransferId};
 
 fn error_text<T>(result: Result<T, ApiError>) -> String {
     result.err().expect("the input must be rejected").to_string()
@@ -27,8 +29,27 @@ fn a_transfer_is_read_with_all_its_fields() {
         timestamp: TimestampNs(10),
     };
     assert_eq!(batch.events[0], expected);
-    assert_eq!(batch.metadata, [(0, r#"{"a":[1]}"#.to_owned())]);
+    let stated = Vec::from_iter(batch.stated.iter().map(|(index, it)| (*index, it.json())));
+    assert_eq!(stated, [(0, r#"{"a":[1]}"#)]);
     assert_eq!(batch.indexes_without_id, [1]);
+}
+
+#[test]
+fn only_a_transfer_that_needs_it_has_its_ledger_looked_up() {
+    assert_eq!(TRANSFER_FIELDS[FIRST_TEXT_FIELD], "metadata");
+    for (fields, is_open, code) in [
+        (r#""ledger":7,"code":9"#, false, 9),
+        (r#""ledger":0,"code":0"#, false, 0),
+        (r#""ledger":7,"remittance":"Rent""#, false, 1),
+        (r#""flags":["post_pending_transfer"]"#, false, 0),
+        (r#""flags":["pending"]"#, true, 1),
+        (r#""ledger":7,"currency":"EUR""#, true, 1),
+    ] {
+        let body = format!(r#"{{"transfers":[{{"amount":1,{fields}}}]}}"#);
+        let batch = parse_transfers(body.as_bytes()).unwrap();
+        assert_eq!(batch.open_ledgers.len(), usize::from(is_open), "{fields}");
+        assert_eq!(batch.events[0].code, Code(code), "{fields}");
+    }
 }
 
 #[test]

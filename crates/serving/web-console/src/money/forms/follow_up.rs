@@ -164,7 +164,7 @@ fn refund(draft: &mut Draft, original: &StoredTransfer, amount: Option<u128>) ->
     let remaining = refundable(original);
     let metadata = draft.metadata();
     let mut facts = follow_up_facts(original, &metadata);
-    std::mem::swap(&mut facts.debtor, &mut facts.creditor);
+    std::mem::swap(&mut facts.details.debtor, &mut facts.details.creditor);
     // The API previews only ordinary transfers, so the preview is of the transfer that the refund will book.
     let opposite = Payment {
         debit_account_id: original.credit_account_id,
@@ -192,7 +192,15 @@ fn refund(draft: &mut Draft, original: &StoredTransfer, amount: Option<u128>) ->
     let id = Some(Id(draft.id()));
     let metadata = opposite.metadata.map(|json| Metadata(json.to_string()));
     let request = match amount.map(MinorUnits) {
-        Some(amount) => Change::Refund(original.id.0, CreateRefund { id, amount, metadata }),
+        Some(amount) => Change::Refund(
+            original.id.0,
+            CreateRefund {
+                id,
+                amount,
+                metadata,
+                details: Default::default(),
+            },
+        ),
         None => Change::ReverseTransfer(
             original.id.0,
             CreateReversal {
@@ -200,6 +208,7 @@ fn refund(draft: &mut Draft, original: &StoredTransfer, amount: Option<u128>) ->
                 whole_transaction: None,
                 accounting_date: draft.params.given("accounting_date").map(str::to_owned),
                 metadata,
+                details: Default::default(),
             },
         ),
     };

@@ -1,5 +1,5 @@
 //! The form that pays a customer of another bank. Like a payment file, it credits a clearing account and states the payee
-//! in the metadata, where screening and statements read it.
+//! as the creditor.
 
 use super::draft::WHOLE_FORM;
 use super::payment::{new_transfer, put_transfer, summary};
@@ -10,12 +10,11 @@ use crate::problem::Problem;
 use crate::visitor::Visitor;
 use api_types::account_numbers::{LookupAccountNumbers, NumberInCurrency, NumberRoutes, PayeeBank};
 use api_types::accounts::StoredAccount;
-use api_types::payments::Party;
+use api_types::payments::{Party, PaymentDetails};
 use api_types::transfers::NewTransfer;
 use axum::http::StatusCode;
 use maud::{Html, html};
 use payments::{AccountRef, parse_bic};
-use serde_json::json;
 
 pub(super) struct OutsidePayment;
 
@@ -137,31 +136,29 @@ impl MoneyForm for OutsidePayment {
         let amount = draft.amount("amount", from.ledger);
         let payee = payee(draft)?;
         let clearing = clearing_account(draft, &payee, from.ledger).await?;
-        let description = draft.metadata();
-        let mut facts = own_facts(&description, draft.reference());
-        let mut metadata = description.unwrap_or_else(|| json!({}));
-        metadata["creditor_name"] = json!(payee.name);
-        metadata["creditor_account"] = json!(payee.iban);
-        if let Some(bic) = &payee.bic {
-            metadata["creditor_agent"] = json!(bic);
-        }
-        facts.creditor = Some(Party {
-            name: Some(payee.name),
-            account_number: Some(payee.iban),
-            bank: payee.bic,
-            ..Party::default()
-        });
+        let mut facts = own_facts(&draft.metadata(), draft.reference());
+        facts.details = PaymentDetails {
+            creditor: Some(Party {
+                name: Some(payee.name),
+                account_number: Some(payee.iban),
+                bank: payee.bic,
+                ..Party::default()
+            }),
+            remittance: facts.description.clone(),
+            ..PaymentDetails::default()
+        };
         let payment = Payment {
             debit_account_id: from.id,
             credit_account_id: clearing.id,
             amount: amount?,
             ledger: from.ledger,
-            metadata: Some(metadata),
+            metadata: None,
             metadata_withheld: None,
             facts,
         };
         let transfer = NewTransfer {
             reference: payment.facts.reference.clone(),
+            details: payment.facts.details.clone(),
             ..new_transfer(&payment, draft.code()?)
         };
         Some(put_transfer(

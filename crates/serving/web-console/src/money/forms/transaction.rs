@@ -132,7 +132,7 @@ impl<const IS_JOURNAL_ENTRY: bool> MoneyForm for Transaction<IS_JOURNAL_ENTRY> {
         let facts = own_facts(&metadata, reference.clone());
         let transaction = CreateTransaction {
             id: Some(Id(draft.id())),
-            code: draft.code()?,
+            code: Some(draft.code()?),
             postings: postings.iter().map(Into::into).collect(),
             metadata,
             reference,

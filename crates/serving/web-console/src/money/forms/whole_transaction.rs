@@ -98,6 +98,7 @@ pub(super) fn reversal_plan(
         whole_transaction: None,
         accounting_date: draft.params.given("accounting_date").map(str::to_owned),
         metadata: metadata.as_ref().map(|json| Metadata(json.to_string())),
+        details: Default::default(),
     };
     let summary = summary(draft, &postings, &own_facts(&metadata, None));
     let net = net_postings(&postings);
@@ -108,7 +109,7 @@ pub(super) fn reversal_plan(
         _ if postings.is_empty() => Check::Refused("exceeds_refundable_amount"),
         _ if net.is_empty() => Check::Nothing,
         Some(leg) => Check::Transaction(Box::new(CreateTransaction {
-            code: leg.code,
+            code: Some(leg.code),
             postings: net.iter().map(Into::into).collect(),
             accounting_date: reversal.accounting_date.clone(),
             metadata,
@@ -195,6 +196,7 @@ impl MoneyForm for Capture {
             transfers: None,
             is_final: None,
             metadata: None,
+            details: Default::default(),
         };
         let request = Change::CaptureTransaction(held.transaction.id.0, body);
         Some(resolution_plan(draft, held, request, "booked"))
@@ -221,6 +223,7 @@ impl MoneyForm for Void {
         let body = VoidTransaction {
             id: Some(Id(draft.id())),
             metadata: None,
+            details: Default::default(),
         };
         let request = Change::VoidTransaction(held.transaction.id.0, body);
         Some(resolution_plan(draft, held, request, "released"))

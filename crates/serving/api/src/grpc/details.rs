@@ -1,0 +1,103 @@
+//! Converts the text of a payment from and to protobuf, in which an empty string means none.
+
+use super::invalid_field;
+use crate::error::ApiError;
+use crate::service::reference::check_reference;
+use payment_model::details::{Attribute, Field, InvalidDetail, Part, Party, PaymentDetails, Role};
+use payment_view::{Fields, StatedPayment};
+use wire::v1;
+
+fn wire_text(details: &v1::PaymentDetails, field: Field) -> Option<&str> {
+    let text = match field {
+        Field::Payment(Attribute::Remittance) => &details.remittance,
+        Field::Payment(Attribute::EndToEndId) => &details.end_to_end_id,
+        Field::Party(role, part) => {
+            let party = match role {
+                Role::Debtor => details.debtor.as_ref()?,
+                Role::Creditor => details.creditor.as_ref()?,
+            };
+            match part {
+                Part::Name => &party.name,
+                Part::AccountNumber => &party.account_number,
+                Part::Bank => &party.bank,
+                Part::BankName => &party.bank_name,
+                Part::BankAddress => &party.bank_address,
+                Part::Address => &party.address,
+                Part::PostCode => &party.post_code,
+                Part::Town => &party.town,
+                Part::Country => &party.country,
+                Part::CountryOfResidence => &party.country_of_residence,
+            }
+        }
+    };
+    (!text.is_empty()).then_some(text.as_str())
+}
+
+/// What a transfer or a transaction states, and its reference. `path` gives the full name of one of its fields.
+pub(super) fn text_from_wire(
+    metadata_json: &str,
+    details: Option<&v1::PaymentDetails>,
+    path: impl Fn(&str) -> String,
+) -> Result<(Option<StatedPayment>, Option<String>), ApiError> {
+    let parts = wire::reference::split(metadata_json);
+    if let Some(reference) = parts.reference {
+        check_reference(reference)
+            .map_err(|detail| invalid_field(path("metadata_json"), format!("the reference {detail}")))?;
+    }
+    let metadata = (!parts.json.is_empty()).then(|| StatedPayment::from_client(parts.json));
+    let metadata = metadata
+        .transpose()
+        .map_err(|detail| invalid_field(path("metadata_json"), detail))?;
+    let Some(details) = details else {
+        return Ok((metadata, parts.reference.map(str::to_owned)));
+    };
+    let typed_reference = Some(details.reference.as_str()).filter(|it| !it.is_empty());
+    if let Some(reference) = typed_reference {
+        let invalid = |detail: &str| invalid_field(path("details.reference"), detail);
+        check_reference(reference).map_err(invalid)?;
+        if parts.reference.is_some_and(|it| it != reference) {
+            return Err(invalid(
+                "differs from the first line of `metadata_json`; remove one of the two",
+            ));
+        }
+    }
+    let texts = Field::all().filter_map(|field| Some((field, wire_text(details, field)?)));
+    let stated =
+        StatedPayment::with_details(texts, metadata).map_err(|InvalidDetail { field, problem }| {
+            invalid_field(path(&format!("details.{field}")), problem)
+        })?;
+    Ok((stated, typed_reference.or(parts.reference).map(str::to_owned)))
+}
+
+fn party_to_wire(party: Party) -> v1::Party {
+    v1::Party {
+        name: party.name.unwrap_or_default(),
+        account_number: party.account_number.unwrap_or_default(),
+        bank: party.bank.unwrap_or_default(),
+        bank_name: party.bank_name.unwrap_or_default(),
+        bank_address: party.bank_address.unwrap_or_default(),
+        address: party.address.unwrap_or_default(),
+        post_code: party.post_code.unwrap_or_default(),
+        town: party.town.unwrap_or_default(),
+        country: party.country.unwrap_or_default(),
+        country_of_residence: party.country_of_residence.unwrap_or_default(),
+    }
+}
+
+/// The details of a stored transfer with this metadata and this reference, if it has any.
+pub(super) fn details_to_wire(
+    metadata_json: &str,
+    reference: Option<String>,
+) -> Option<Box<v1::PaymentDetails>> {
+    let details = Fields::parse_for_details(metadata_json).details();
+    if details == PaymentDetails::EMPTY && reference.is_none() {
+        return None;
+    }
+    Some(Box::new(v1::PaymentDetails {
+        debtor: details.debtor.map(party_to_wire),
+        creditor: details.creditor.map(party_to_wire),
+        reference: reference.unwrap_or_default(),
+        remittance: details.remittance.unwrap_or_default(),
+        end_to_end_id: details.end_to_end_id.unwrap_or_default(),
+    }))
+}

@@ -57,6 +57,16 @@ impl AccountArg {
         }
     }
 
+    /// The ledger of the account. `currency` chooses among the accounts that have one number.
+    pub fn ledger(&self, remote: &mut GrpcClient, currency: Option<&str>) -> Result<u32> {
+        let id = match self {
+            Self::Id(id) => AccountId(*id),
+            Self::Number(number) => find(remote, number, currency, None)?.id,
+        };
+        let found = lookup(remote, &[id])?.pop();
+        Ok(found.with_context(|| format!("account {id} was not found"))?.1)
+    }
+
     /// Like [`Self::id`], in the currency of a ledger.
     pub fn id_in_ledger(&self, remote: &mut GrpcClient, ledger: u32) -> Result<AccountId> {
         match self {

@@ -10,7 +10,7 @@ use api_types::accounts::{
     SearchAccounts, StoredAccount,
 };
 use api_types::ledgers::{Ledger, LedgerList};
-use api_types::payments::{PaymentPage, QueryPayments};
+use api_types::payments::{PaymentDetails, PaymentPage, QueryPayments};
 use api_types::queries::Lookup;
 use api_types::transfers::{
     Booking, CreateRefund, CreateReversal, NewTransfer, Preview, StoredTransfer, TransferPage,
@@ -251,8 +251,8 @@ impl BooksClient {
         }
     }
 
-    /// What the ledger would answer to a transfer.
-    pub fn preview(&self, transfer: &Transfer) -> Result<Response<Preview>> {
+    /// What the ledger would answer to a transfer. `text` has its details, its reference and its metadata.
+    pub fn preview(&self, transfer: &Transfer, text: NewTransfer) -> Result<Response<Preview>> {
         let is_scheduled = transfer.flags.contains(TransferFlags::SCHEDULED);
         let flags = flags::names_of(transfer.flags.bits(), flags::transfer_names());
         let body = NewTransfer {
@@ -266,7 +266,7 @@ impl BooksClient {
             code: Some(transfer.code.0),
             flags: flags.map(String::from).collect(),
             not_before: is_scheduled.then_some(Decimal(transfer.timestamp.0.into())),
-            ..NewTransfer::default()
+            ..text
         };
         self.client.query_as("/v1/transfers/preview", &body)
     }
@@ -281,6 +281,7 @@ impl BooksClient {
         &self,
         id: u128,
         refund: Refund,
+        details: PaymentDetails,
         metadata_json: Option<&str>,
     ) -> Result<Result<Response<Booking>, RefundRefusal>> {
         let id = Some(Id(id));
@@ -289,7 +290,15 @@ impl BooksClient {
             Refund::Part(original, amount) => {
                 let amount = MinorUnits(self.minor_units(original, amount)?);
                 let path = format!("/v1/transfers/{original}/refunds");
-                self.client.post_as(&path, &CreateRefund { id, amount, metadata })
+                self.client.post_as(
+                    &path,
+                    &CreateRefund {
+                        id,
+                        amount,
+                        metadata,
+                        details,
+                    },
+                )
             }
             Refund::Transfer(original) | Refund::AllLegs(original) => self.client.post_as(
                 &format!("/v1/transfers/{original}/reversal"),
@@ -298,6 +307,7 @@ impl BooksClient {
                     id,
                     whole_transaction: matches!(refund, Refund::AllLegs(_)).then_some(true),
                     metadata,
+                    details,
                 },
             ),
             Refund::Transaction(original) => self.client.post_as(
@@ -307,6 +317,7 @@ impl BooksClient {
                     id,
                     whole_transaction: None,
                     metadata,
+                    details,
                 },
             ),
         };

@@ -57,9 +57,12 @@ impl DemoBank {
         book(ledger, &self.activity.outstanding)?;
         let [id, purchase] = self.activity.refund;
         let metadata = r#"{"remittance":"Returned purchase"}"#;
-        let refund = self
-            .books
-            .refund(id.0, Refund::Transfer(purchase.0), Some(metadata))?;
+        let refund = self.books.refund(
+            id.0,
+            Refund::Transfer(purchase.0),
+            Default::default(),
+            Some(metadata),
+        )?;
         refund.map_err(|problem| anyhow!("the demo's refund was refused: {:?}", problem.detail))?;
         self.books
             .set_initial_labels(&demo::labels(mapping, &self.openings))?;

@@ -95,7 +95,7 @@ impl Replay<'_> {
             }
             let part = Refund::Part(refund.user_data_128, AmountArg::Minor(refund.amount.0));
             let metadata = Some(wire.metadata_json.as_str()).filter(|json| !json.is_empty());
-            let response = books.refund(refund.id.0, part, metadata)?;
+            let response = books.refund(refund.id.0, part, Default::default(), metadata)?;
             let result = match &response {
                 Ok(booking) if booking.repeated => "exists",
                 Ok(_) => "created",

@@ -36,8 +36,31 @@ fn currencies_account_numbers_and_dates_are_accepted() {
     node.run(&format!("{PAY} --id 9 --ledger EUR --amount 1USD"))
         .assert_fails(1, &["EUR, not USD"]);
     node.run_ok("ledger describe --ledger 979 --currency EUR");
-    node.run(&format!("{PAY} --id 9 --amount 1EUR"))
+    node.run(&format!("{PAY} --id 9 --ledger EUR --amount 1EUR"))
         .assert_fails(1, &["978, 979"]);
+    node.run_ok(&format!("{PAY} --id 9 --amount 1EUR"));
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_payment_states_its_details_and_needs_no_ledger_or_code() {
+    let node = euro_node();
+    let payment = "--id 1 --debit 1 --credit 2 --amount 12.50 --creditor name=Alder --remittance Rent --reference order-1";
+    for command in ["preview", "create"] {
+        let pay = |number: &str| format!("transfer {command} {payment} --creditor account_number={number}");
+        node.run(&pay("DE89370400440532013001"))
+            .assert_fails(1, &["wrong check digits"]);
+        node.run_ok(&pay(IBAN));
+    }
+    node.run_ok("transfer refund 1 --id 2 --amount 1.00 --remittance Overpaid");
+    let found = node.run_ok("transfer find order-1 --json").json();
+    let payee = serde_json::json!({ "name": "Alder", "account_number": IBAN });
+    assert_eq!([&found[0]["creditor"], &found[1]["debtor"]], [&payee; 2]);
+    assert_eq!(
+        [&found[0]["remittance"], &found[1]["remittance"]],
+        ["Rent", "Overpaid"]
+    );
+    assert_eq!([&found[0]["ledger"], &found[0]["code"]], [978, 1]);
 }
 
 #[test]

@@ -95,6 +95,7 @@ pub mod status;
 pub mod time_zone;
 pub mod tools;
 pub mod transfer;
+mod transfer_details;
 mod transfer_list;
 pub mod transfer_replay;
 pub mod trial_balance;

@@ -1,10 +1,11 @@
 //! `shanraq transfer`: creates and queries transfers on a running node.
 
+use crate::commands::transfer_details::DetailArgs;
 use crate::commands::{transfer_list, transfer_replay};
 use crate::output;
 use crate::time_arg::{DayBound, TimeArg};
 use anyhow::{Context, Result, bail};
-use api_types::transfers::Preview;
+use api_types::transfers::{NewTransfer, Preview};
 use clap::error::ErrorKind;
 use clap::{Args, Subcommand};
 use cli_client::account_lookup::AccountArg;
@@ -57,6 +58,8 @@ enum Action {
         /// The amount: 12.50EUR, 12.50, or 1250 in minor units.
         #[arg(long, allow_negative_numbers = true)]
         amount: AmountArg,
+        #[command(flatten)]
+        details: Box<DetailArgs>,
     },
     /// Refund all of a transfer that has not been refunded yet. Exits with 2 if the ledger rejects it.
     Reverse {
@@ -72,6 +75,8 @@ enum Action {
         /// Atomically reverse all legs of the transaction that contains the transfer.
         #[arg(long, conflicts_with = "transaction")]
         whole_transaction: bool,
+        #[command(flatten)]
+        details: Box<DetailArgs>,
     },
     /// Show the transfers of all payments with a reference. Exits with 2 if there are none.
     Find {
@@ -130,12 +135,12 @@ struct CreateTransferArgs {
     /// integer in minor units (1250). When posting or voiding, the default is the full pending amount.
     #[arg(long, allow_negative_numbers = true)]
     amount: Option<AmountArg>,
-    /// The number or currency of both accounts' ledger. Omit when posting or voiding, or if the amount has a currency.
-    #[arg(long, default_value = "0")]
-    ledger: LedgerArg,
-    /// A code for the type of transfer. Omit when posting or voiding.
-    #[arg(long, default_value_t = 0)]
-    code: u16,
+    /// The number or currency of both accounts' ledger. Default: that of the account to debit.
+    #[arg(long)]
+    ledger: Option<LedgerArg>,
+    /// A code for the type of transfer. Default: 1, or the pending transfer's when posting or voiding.
+    #[arg(long)]
+    code: Option<u16>,
     /// A transfer flag, such as pending or post_pending_transfer. May be repeated.
     #[arg(long = "flag")]
     flags: Vec<String>,
@@ -149,7 +154,12 @@ struct CreateTransferArgs {
     /// It reserves no funds until then.
     #[arg(long, value_name = "MOMENT")]
     not_before: Option<String>,
-    /// A JSON object to store with the transfer, such as '{"creditor_name": "…"}'.
+    #[command(flatten)]
+    details: DetailArgs,
+    /// Searchable text of your own, such as an order number.
+    #[arg(long, value_name = "TEXT")]
+    reference: Option<String>,
+    /// A JSON object to store with the transfer, such as '{"channel": "branch"}'.
     #[arg(long, value_name = "JSON")]
     metadata: Option<String>,
 }
@@ -164,9 +174,15 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             let mut remote = args.remote.connect()?;
             let transfer = create.to_transfer(flags, &amount, &args.remote, &mut remote)?;
             if matches!(args.action, Action::Create(_)) {
-                return create_transfer(&mut remote, &transfer, create.metadata.clone(), json);
+                let text = create
+                    .details
+                    .to_metadata_json(create.metadata.as_deref(), create.reference.as_deref())?;
+                return create_transfer(&mut remote, &transfer, text, json);
             }
-            print_preview(BooksClient::new(&args.remote)?.preview(&transfer)?, json)
+            print_preview(
+                BooksClient::new(&args.remote)?.preview(&transfer, create.text()?)?,
+                json,
+            )
         }
         Action::PreviewTransaction { file } => {
             let cannot_read = || format!("cannot read {}", file.display());
@@ -175,18 +191,27 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             print_preview(BooksClient::new(&args.remote)?.preview_transaction(&body)?, json)
         }
         Action::List(list) => transfer_list::run(&args.remote, list).map(|()| true),
-        Action::Refund { transfer, id, amount } => {
-            refund(&args.remote, *id, Refund::Part(*transfer, amount.clone()))
-        }
+        Action::Refund {
+            transfer,
+            id,
+            amount,
+            details,
+        } => refund(
+            &args.remote,
+            *id,
+            Refund::Part(*transfer, amount.clone()),
+            details,
+        ),
         &Action::Reverse {
             transfer,
             id,
             transaction,
             whole_transaction,
+            ref details,
         } => match transaction {
-            true => refund(&args.remote, id, Refund::Transaction(transfer)),
-            false if whole_transaction => refund(&args.remote, id, Refund::AllLegs(transfer)),
-            false => reverse_one(&args.remote, id, transfer),
+            true => refund(&args.remote, id, Refund::Transaction(transfer), details),
+            false if whole_transaction => refund(&args.remote, id, Refund::AllLegs(transfer), details),
+            false => reverse_one(&args.remote, id, transfer, details),
         },
         Action::Find { reference } => find(&args.remote, reference),
         Action::Get {
@@ -247,12 +272,12 @@ fn print_preview(preview: Response<Preview>, json: bool) -> Result<bool> {
 fn create_transfer(
     remote: &mut GrpcClient,
     transfer: &Transfer,
-    metadata: Option<String>,
+    metadata_json: String,
     json: bool,
 ) -> Result<bool> {
     let request = proto::CreateTransfersRequest {
         transfers: vec![proto::Transfer {
-            metadata_json: metadata.unwrap_or_default(),
+            metadata_json,
             ..convert::event_to_wire(transfer)
         }],
     };
@@ -295,16 +320,16 @@ fn add_refusing_control(value: &mut Value, number: i32) {
     }
 }
 
-fn refund(remote: &RemoteArgs, id: u128, refund: Refund) -> Result<bool> {
-    let result = BooksClient::new(remote)?.refund(id, refund, None)?;
+fn refund(remote: &RemoteArgs, id: u128, refund: Refund, details: &DetailArgs) -> Result<bool> {
+    let result = BooksClient::new(remote)?.refund(id, refund, details.to_details()?, None)?;
     let is_booked = result.is_ok();
     let value = result.map_or_else(|refusal| json!(refusal), |booking| booking.json);
     output::print(&[value], remote.json).map(|()| is_booked)
 }
 
 /// Reverses one transfer, and warns if it has other legs.
-fn reverse_one(remote: &RemoteArgs, id: u128, transfer: u128) -> Result<bool> {
-    let is_booked = refund(remote, id, Refund::Transfer(transfer))?;
+fn reverse_one(remote: &RemoteArgs, id: u128, transfer: u128, details: &DetailArgs) -> Result<bool> {
+    let is_booked = refund(remote, id, Refund::Transfer(transfer), details)?;
     if is_booked
         && let Ok(stored) = BooksClient::new(remote).and_then(|books| books.transfer(transfer))
         && stored.leg_ids.len() > 1
@@ -491,6 +516,30 @@ impl CreateTransferArgs {
             .context("--amount")
     }
 
+    /// The details, the reference and the metadata, as a REST request has them.
+    fn text(&self) -> Result<NewTransfer> {
+        let metadata = self.metadata.as_deref().map(serde_json::from_str::<Value>);
+        Ok(NewTransfer {
+            details: self.details.to_details()?,
+            reference: self.reference.clone(),
+            metadata: metadata.transpose().context("--metadata")?,
+            ..NewTransfer::default()
+        })
+    }
+
+    /// Returns 0 for a post or a void that states none.
+    fn ledger(&self, amount: &AmountArg, node: &RemoteArgs, remote: &mut GrpcClient) -> Result<u32> {
+        match &self.ledger {
+            Some(ledger) => ledger.number(node),
+            None if self.pending_id != 0 => Ok(0),
+            None => match (self.debit.ledger(remote, amount.currency()), amount.currency()) {
+                // A key that may book need not be allowed to read accounts.
+                (Err(_), Some(currency)) => ledger_of_currency(node, currency),
+                (found, _) => found.context("--debit: cannot find the account's ledger; give --ledger"),
+            },
+        }
+    }
+
     fn to_transfer(
         &self,
         flags: TransferFlags,
@@ -498,10 +547,7 @@ impl CreateTransferArgs {
         node: &RemoteArgs,
         remote: &mut GrpcClient,
     ) -> Result<Transfer> {
-        let ledger = match (self.ledger.number(node)?, amount.currency()) {
-            (0, Some(currency)) if self.pending_id == 0 => ledger_of_currency(node, currency)?,
-            (ledger, _) => ledger,
-        };
+        let ledger = self.ledger(amount, node, remote)?;
         let amount = self.minor_units(amount, ledger, remote)?;
         let start_of = |text: &str| text.parse::<TimeArg>()?.nanoseconds(DayBound::Start, node);
         let not_before = self.not_before.as_deref().map(start_of).transpose();
@@ -514,7 +560,7 @@ impl CreateTransferArgs {
             pending_id: TransferId(self.pending_id),
             timeout: self.timeout,
             ledger: LedgerId(ledger),
-            code: Code(self.code),
+            code: Code(self.code.unwrap_or(if self.pending_id == 0 { 1 } else { 0 })),
             flags,
             ..Transfer::default()
         })

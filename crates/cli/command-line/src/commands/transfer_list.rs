@@ -208,8 +208,11 @@ impl Row {
             amount,
             self.kind().to_owned(),
             self.payment_state.to_string(),
-            name(transfer.facts.debtor.as_ref(), transfer.debit_account_id),
-            name(transfer.facts.creditor.as_ref(), transfer.credit_account_id),
+            name(transfer.facts.details.debtor.as_ref(), transfer.debit_account_id),
+            name(
+                transfer.facts.details.creditor.as_ref(),
+                transfer.credit_account_id,
+            ),
             transfer.facts.reference.clone().unwrap_or_default(),
             transfer.id.to_string(),
         ])

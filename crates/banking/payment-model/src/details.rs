@@ -121,6 +121,8 @@ text_fields! {
         Remittance, remittance, "remittance", Format::Lines(1_000);
         /// The payer's id for the payment, which travels to the payee. It has at most 35 characters.
         EndToEndId, end_to_end_id, "end_to_end_id", Format::Line(35);
+        /// The purpose code of ISO 20022, such as SALA: four letters or digits.
+        Purpose, purpose, "purpose", Format::Code(4);
     }
 }
 
@@ -131,6 +133,8 @@ enum Format {
     Line(usize),
     /// Like `Line`, with line breaks.
     Lines(usize),
+    /// Exactly this many ASCII letters or digits.
+    Code(usize),
 }
 
 /// Which of a payment's two parties is meant.
@@ -220,6 +224,12 @@ impl Field {
         let (chars_max, has_lines) = match format {
             Format::Line(chars_max) => (chars_max, false),
             Format::Lines(chars_max) => (chars_max, true),
+            Format::Code(length) => {
+                return match text.len() == length && text.bytes().all(|it| it.is_ascii_alphanumeric()) {
+                    true => Ok(()),
+                    false => Err(self.invalid(format!("must be a code of {length} letters or digits"))),
+                };
+            }
         };
         if text.trim_start().is_empty() || text.len() > chars_max && text.chars().count() > chars_max {
             return Err(self.invalid(format!("must have from 1 to {chars_max} characters")));

@@ -20,6 +20,9 @@ pub struct DetailArgs {
     /// The payer's id for the payment, which travels to the payee.
     #[arg(long, value_name = "ID")]
     end_to_end_id: Option<String>,
+    /// The purpose code of ISO 20022, such as SALA.
+    #[arg(long, value_name = "CODE")]
+    purpose: Option<String>,
 }
 
 fn parse_part(argument: &str) -> Result<(Part, String), String> {
@@ -37,6 +40,7 @@ impl DetailArgs {
             creditor: None,
             remittance: self.remittance.clone(),
             end_to_end_id: self.end_to_end_id.clone(),
+            purpose: self.purpose.clone(),
         };
         for (role, parts) in [(Role::Debtor, &self.debtor), (Role::Creditor, &self.creditor)] {
             for (part, text) in parts {

@@ -18,6 +18,7 @@ fn example(field: Field) -> (&'static str, TextKind) {
         Field::Party(_, Part::Town) => ("Zurich", TextKind::Place),
         Field::Party(_, Part::Country | Part::CountryOfResidence) => ("CH", TextKind::Place),
         Field::Payment(Attribute::Remittance | Attribute::EndToEndId) => ("For Anna Berg", TextKind::Name),
+        Field::Payment(Attribute::Purpose) => panic!("a code of four characters names nobody"),
     }
 }
 
@@ -44,7 +45,7 @@ fn typed(texts: &[(Field, &str)], metadata: Option<StatedPayment>) -> StatedPaym
 
 #[test]
 fn every_typed_text_is_screened_as_what_it_is() {
-    for field in Field::all() {
+    for field in Field::all().filter(|it| *it != Field::Payment(Attribute::Purpose)) {
         let (text, kind) = example(field);
         let found = screened(&typed(&[(field, text)], None));
         let [name] = &found[..] else {

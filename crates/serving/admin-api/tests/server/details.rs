@@ -22,7 +22,7 @@ fn creditor() -> Value {
 }
 
 fn details() -> Value {
-    json!({ "debtor": { "name": "Birch" }, "creditor": creditor(), "remittance": "Rent", "end_to_end_id": "E-1" })
+    json!({ "debtor": { "name": "Birch" }, "creditor": creditor(), "remittance": "Rent", "end_to_end_id": "E-1", "purpose": "RENT" })
 }
 
 fn with(mut body: Value, fields: Value) -> Value {
@@ -91,6 +91,10 @@ async fn every_request_that_moves_money_takes_details_and_its_transfer_shows_the
             assert_eq!(&transfer[name], value, "{transfer}");
         }
     }
+    let statement = get(&bank, "/v1/accounts/1/statement?format=json").await;
+    let entries = statement["entries"].as_array().unwrap();
+    let entry = entries.iter().find(|it| it["transfer_id"] == "10").unwrap();
+    assert_eq!(entry["purpose"], "RENT");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -135,6 +139,7 @@ async fn invalid_details_are_refused_by_their_field_and_leave_the_id_unused() {
         (json!({ "remittance": "A".repeat(200), "metadata": { "a": "x".repeat(4_000) } }), "/remittance"),
         (json!({ "debtor": { "name": "A".repeat(141) } }), "/debtor/name"),
         (json!({ "end_to_end_id": "" }), "/end_to_end_id"),
+        (json!({ "purpose": "SALARY" }), "/purpose"),
         (json!({ "creditor": { "iban": IBAN } }), "/creditor/iban"),
         (json!({ "creditor": "A" }), "/creditor"),
         (json!({ "creditor": { "account_number": MISTYPED } }), "/creditor/account_number"),
@@ -304,6 +309,7 @@ fn wire_details(account_number: &str) -> v1::PaymentDetails {
         reference: "order-1".to_owned(),
         remittance: "Rent".to_owned(),
         end_to_end_id: "E-1".to_owned(),
+        purpose: "RENT".to_owned(),
     }
 }
 

@@ -11,6 +11,7 @@ fn wire_text(details: &v1::PaymentDetails, field: Field) -> Option<&str> {
     let text = match field {
         Field::Payment(Attribute::Remittance) => &details.remittance,
         Field::Payment(Attribute::EndToEndId) => &details.end_to_end_id,
+        Field::Payment(Attribute::Purpose) => &details.purpose,
         Field::Party(role, part) => {
             let party = match role {
                 Role::Debtor => details.debtor.as_ref()?,
@@ -99,5 +100,6 @@ pub(super) fn details_to_wire(
         reference: reference.unwrap_or_default(),
         remittance: details.remittance.unwrap_or_default(),
         end_to_end_id: details.end_to_end_id.unwrap_or_default(),
+        purpose: details.purpose.unwrap_or_default(),
     }))
 }

@@ -178,6 +178,7 @@ impl StatementWriter for JsonWriter<'_> {
                 Truncation::Unknown => None,
             },
             "references": references,
+            "purpose": details.purpose,
         });
         if !self.is_first_entry {
             self.out.write_all(b",")?;

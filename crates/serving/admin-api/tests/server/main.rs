@@ -7,6 +7,7 @@ mod capture_cost;
 use harness::certificates;
 mod connections;
 mod console;
+mod details;
 mod encrypted;
 mod feed;
 mod forwarding;

@@ -20,7 +20,7 @@
 //! - Opening an account with its name, number and overdraft limit: `writes/account_openings.rs`.
 //! - Captures and adjustments: `writes/held_transactions.rs`. Refunds: `writes/refunds.rs`. `payment-rules` plans them.
 //! - Transactions: `writes/transactions.rs`. Previews: `writes/preview.rs`.
-//! - Screening a request: `name_screening.rs`. Card numbers in text: `customer_text.rs`.
+//! - Screening a request: `name_screening.rs`. Card numbers and mistyped IBANs in text: `writes/refused_text.rs`.
 //! - The read filter: `reads/read_filter.rs`. Searches: `reads/search.rs`, `reads/payment_search.rs`.
 //! - What an id names on each route: `reads/payment_ids.rs`.
 //! - Events: `reads/events.rs`. The change feed: `reads/feed.rs`. Totals: `reads/financial_reports.rs`.
@@ -81,7 +81,7 @@ pub use gateway::Gateway;
 pub use login::Logins;
 pub use outbound::OutboundConfig;
 pub use payment_mapping::StoredMapping;
-pub use payment_view::{Party, PaymentFacts, StatedPayment};
+pub use payment_view::{PaymentFacts, StatedPayment};
 pub use reads::*;
 pub use sharding::ShardPort;
 pub use time_zone::BankZone;

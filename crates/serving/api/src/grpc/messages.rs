@@ -78,7 +78,7 @@ impl Messages {
 }
 
 /// The values of a length-delimited field. They end where the message is malformed, as decoding does.
-fn values_of(number: u32, mut message: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(super) fn values_of(number: u32, mut message: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         while !message.is_empty() {
             let (found, wire_type) = decode_key(&mut message).ok()?;

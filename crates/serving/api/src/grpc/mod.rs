@@ -3,6 +3,7 @@
 
 mod details;
 mod feed;
+pub(crate) mod forwarding;
 pub(crate) mod fuzzing;
 mod health;
 mod imports;

@@ -2,6 +2,7 @@
 //! operation and the requested read consistency.
 
 use crate::error::{ApiError, ErrorLocation, error_response, is_grpc};
+use crate::grpc::forwarding::forward_without_loss;
 use crate::operations::{self, Operation, RequiredNode};
 use crate::service::bounds::LiveBounds;
 use crate::service::call::RequestContext;
@@ -155,7 +156,8 @@ pub(crate) async fn route_request(
             Err(error) => Err(error),
         },
         WriterLocation::Remote(writer) if !is_forwarded => {
-            cluster.forward(request, &state.gateway, &context, &writer).await
+            let forward = |request| cluster.forward(request, &state.gateway, &context, &writer);
+            Box::pin(forward_without_loss(&state, request, forward)).await
         }
         WriterLocation::Remote(_) | WriterLocation::NoWriter => Err(no_writer_error()),
     };

@@ -1,6 +1,7 @@
 //! Routes a request between shards: serves it on this node's shard, or forwards it unread to another.
 
 use crate::error::{ApiError, ErrorLocation, error_response, is_grpc};
+use crate::grpc::forwarding::forward_without_loss;
 use crate::operations::{Operation, RequiredShard};
 use crate::service::call::{Call, RequestContext};
 use crate::service::cluster::{FORWARDED_BY, ForwardedTo, no_writer_error, prepare_forwarding};
@@ -204,7 +205,10 @@ impl ApiState {
                 Ok(()) => return next.run(request).await,
                 Err(error) => Err(error),
             },
-            Ok(Some(shard)) => Box::pin(self.forward_to_shard(shard, &context, request)).await,
+            Ok(Some(shard)) => {
+                let forward = |request| self.forward_to_shard(shard, &context, request);
+                Box::pin(forward_without_loss(self, request, forward)).await
+            }
             Err(error) => Err(error),
         };
         result.unwrap_or_else(|error| error_response(error, is_grpc))

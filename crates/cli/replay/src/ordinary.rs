@@ -9,12 +9,13 @@ use backup::notice::Notice;
 use backup::replay_list::{ReplayRequest, Survey, transfer_id};
 use cli_client::amount::AmountArg;
 use cli_client::books::{BooksClient, Refund};
-use cli_client::grpc::GrpcClient;
+use cli_client::grpc::{CallFailed, GrpcClient};
 use ledger::{
     AccountId, ActorId, CancelTransferResult, Code, CreateTransferResult, DescribeLedgerResult, LedgerId,
     Transfer, TransferFlags, TransferId, TransferReply,
 };
 use node::replay::{DIFFERENT_CHAIN, StepResult, comparison_chain};
+use payment_view::StatedPayment;
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 use wire::v1::transfer_state::State;
@@ -95,7 +96,12 @@ impl Replay<'_> {
             }
             let part = Refund::Part(refund.user_data_128, AmountArg::Minor(refund.amount.0));
             let metadata = Some(wire.metadata_json.as_str()).filter(|json| !json.is_empty());
-            let response = books.refund(refund.id.0, part, Default::default(), metadata)?;
+            let response = books
+                .refund(refund.id.0, part, Default::default(), metadata)
+                .with_context(|| match has_invalid_party(wire) {
+                    true => correction_advice(wire),
+                    false => format!("refund {}", refund.id),
+                })?;
             let result = match &response {
                 Ok(booking) if booking.repeated => "exists",
                 Ok(_) => "created",
@@ -309,6 +315,16 @@ impl Replay<'_> {
                 for transfer in chain {
                     self.count_result("transfer", &transfer_id(transfer).to_string(), &reason);
                 }
+            } else if let Some(mistyped) = chain.iter().find(|it| has_invalid_party(it)) {
+                // Alone, it gets an error and stops the replay. Later payments that need its money would use up their ids.
+                self.submit_chains(remote, std::mem::take(&mut batch))?;
+                batch_ids.clear();
+                match self.submit_chains(remote, chain.to_vec()) {
+                    Err(error) if is_invalid_request(&error) => {
+                        return Err(error.context(correction_advice(mistyped)));
+                    }
+                    result => result?,
+                }
             } else {
                 batch_ids.extend(chain.iter().map(transfer_id));
                 batch.extend_from_slice(chain);
@@ -392,6 +408,29 @@ impl Replay<'_> {
 
 fn is_linked(transfer: &proto::Transfer) -> bool {
     transfer.flags & u32::from(TransferFlags::LINKED.bits()) != 0
+}
+
+/// The node decides whether that matters. It accepts an imported transfer, and whatever it has stored already.
+fn has_invalid_party(transfer: &proto::Transfer) -> bool {
+    let json = wire::reference::split(&transfer.metadata_json).json;
+    !json.is_empty()
+        && !StatedPayment::read(json.to_owned())
+            .invalid_identifiers()
+            .is_empty()
+}
+
+fn is_invalid_request(error: &anyhow::Error) -> bool {
+    error
+        .downcast_ref::<CallFailed>()
+        .is_some_and(|it| it.error_code == "API-0001")
+}
+
+fn correction_advice(transfer: &proto::Transfer) -> String {
+    format!(
+        "the replay stopped at transfer {}, which has an invalid IBAN or BIC; \
+         correct or remove that value in the list, and run the replay again",
+        transfer_id(transfer)
+    )
 }
 
 /// The result of one event of a request.

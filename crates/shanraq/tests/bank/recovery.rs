@@ -347,6 +347,42 @@ fn a_chain_whose_later_event_is_unused_or_has_failed_is_a_conflict() {
     }
 }
 
+#[test]
+#[ignore = "slow: runs the binary"]
+fn a_mistyped_iban_stops_a_replay_without_proofs_until_the_list_is_corrected() {
+    let mut bank = Bank::start(1);
+    let [earlier, mistyped, later] = [1, 2, 3].map(|amount| bank.own_payment(amount));
+    let transfers = [earlier.json(), mistyped.json(), later.json()];
+    bank.admin
+        .call("POST", "/v1/transfers", &json!({ "transfers": transfers }));
+    bank.restore(0, "");
+    let id = mistyped.id.to_string();
+    let replay_with = |iban: &str| {
+        bank.edit_list(|line| {
+            remove_proofs(line);
+            let transfers = line.get_mut("transfers").and_then(Value::as_array_mut);
+            for transfer in transfers.into_iter().flatten().filter(|it| it["id"] == id) {
+                transfer["metadata"] = json!({ "creditor_account": iban });
+            }
+        });
+        let output = bank.admin.run(&bank.replay_command());
+        match output.stderr.contains("waits as proposal") {
+            true => bank.replay(),
+            false => output,
+        }
+    };
+    let output = replay_with("DE89370400440532013001");
+    assert!(
+        output.stderr.contains(&format!("stopped at transfer {id}")),
+        "{output:?}"
+    );
+    assert_eq!(bank.state_of(mistyped.id), "unused");
+    assert_eq!(bank.state_of(later.id), "unused");
+    assert_eq!(replay_with("DE89370400440532013000").code, 0);
+    assert_eq!(bank.state_of(later.id), bank.state_of(earlier.id));
+    assert_ne!(bank.state_of(mistyped.id), "unused");
+}
+
 fn remove_proofs(line: &mut Value) {
     line.as_object_mut().unwrap().remove("proofs");
 }

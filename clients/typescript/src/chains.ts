@@ -4,12 +4,20 @@
 // chain that starts with the same item, and only a comparison with the stored records tells the two apart.
 
 import { isDeepStrictEqual } from "node:util";
-import { parse, stringify } from "./json.js";
+import { type Metadata, parse, stringify } from "./json.js";
 import type { Account, NewAccount, NewTransfer, Transfer } from "./types.js";
 
 const AMOUNT_MAX = 2n ** 128n - 1n;
 const USER_FIELDS = ["user_data_128", "user_data_64", "user_data_32", "ledger", "code"] as const;
 const TRANSFER_FIELDS = ["pending_id", "timeout", "debit_account_id", "credit_account_id", ...USER_FIELDS] as const;
+const DEFAULTS_BY_KIND = {
+  asset: { code: 65501, flags: ["credits_must_not_exceed_debits"] },
+  customer: { code: 65502, flags: ["debits_must_not_exceed_credits"] },
+  liability: { code: 65503, flags: [] },
+  equity: { code: 65504, flags: [] },
+  income: { code: 65505, flags: [] },
+  expense: { code: 65506, flags: ["credits_must_not_exceed_debits"] },
+} as const;
 
 export type Item = (NewAccount | NewTransfer) & { id: bigint };
 export type Records = Map<bigint, Account | Transfer>;
@@ -38,8 +46,38 @@ function amountMatches(item: NewTransfer, stored: Transfer, hold: Transfer | und
   return stored.amount === (postsAll ? hold?.amount : amount);
 }
 
+/** Fills in what the node did. Only the node knows the ledger of a currency or of an account. */
+function withDefaults(item: Item, stored: Account | Transfer): Item {
+  const ledger = item.ledger ?? stored.ledger;
+  if ("amount" in stored) {
+    const transfer = item as NewTransfer & Item;
+    const code = transfer.code ?? (transfer.pending_id ? 0 : 1);
+    return { ...transfer, ledger, code, metadata: storedMetadataOf(transfer) };
+  }
+  const account = { ...(item as NewAccount), id: item.id, ledger };
+  if (account.customer) account.user_data_128 = account.customer;
+  if (account.code && !account.kind) return account;
+  const { code, flags } = DEFAULTS_BY_KIND[account.kind ?? "customer"];
+  return { ...account, code: account.code ?? code, flags: [...(account.flags ?? []), ...flags] };
+}
+
+/** A node stores a transfer's details in its metadata. */
+function storedMetadataOf(transfer: NewTransfer): Metadata {
+  const metadata = { ...transfer.metadata };
+  for (const name of ["remittance", "end_to_end_id", "purpose"] as const) {
+    if (transfer[name]) metadata[name] = transfer[name];
+  }
+  for (const role of ["debtor", "creditor"] as const) {
+    for (const [part, text] of Object.entries(transfer[role] ?? {})) {
+      if (text) metadata[`${role}_${part.replace("_number", "").replace("bank", "agent")}`] = text;
+    }
+  }
+  return metadata;
+}
+
 /** Names a field in which an item differs from its record. `records` includes the hold that it posts or voids. */
-export function difference(item: Item, stored: Account | Transfer, records: Records): string | undefined {
+export function difference(sent: Item, stored: Account | Transfer, records: Records): string | undefined {
+  const item = withDefaults(sent, stored);
   // An account can be closed after it was created.
   const flags = stored.flags.filter((flag) => flag !== "closed" || hasFlag(item, "closed"));
   if (!isDeepStrictEqual(new Set(flags), new Set(item.flags))) return "flags";
@@ -54,8 +92,8 @@ export function difference(item: Item, stored: Account | Transfer, records: Reco
   if ("amount" in stored && !amountMatches(item as NewTransfer, stored, hold)) return "amount";
   const { reference } = item as NewTransfer;
   if (reference && !stored.metadata_withheld && reference !== (stored as Transfer).reference) return "metadata";
-  const metadata = item.metadata && parse(withoutLoneSurrogates(stringify(item.metadata)));
-  const storedMetadata = stored.metadata && parse(withoutLoneSurrogates(stringify(stored.metadata)));
+  const metadata = parse(withoutLoneSurrogates(stringify(item.metadata ?? {})));
+  const storedMetadata = parse(withoutLoneSurrogates(stringify(stored.metadata ?? {})));
   if (stored.metadata_withheld === undefined && !isDeepStrictEqual(metadata, storedMetadata)) return "metadata";
   return undefined;
 }

@@ -37,6 +37,12 @@ final class Chains {
           "ledger",
           "code");
 
+  /** In the order of their default codes. */
+  private static final List<String> KINDS =
+      List.of("asset", "customer", "liability", "equity", "income", "expense");
+
+  private static final int FIRST_DEFAULT_CODE = 65501;
+
   /** The true result of the record at an index. The timestamp is null unless it exists. */
   record Correction(int index, String result, BigInteger timestamp) {}
 
@@ -98,13 +104,55 @@ final class Chains {
         return List.of();
       }
       var hold = stored.getOrDefault(Json.number(request, "pending_id"), MissingNode.getInstance());
-      var field = difference(request, record, hold);
+      var field = difference(withDefaults(request, record), record, hold);
       if (field != null) {
         return List.of(new Correction(index, "exists_with_different_" + field, null));
       }
       corrections.add(new Correction(index, "exists", Json.number(record, "timestamp")));
     }
     return corrections;
+  }
+
+  /** Fills in what the node did. Only the node knows the ledger of a currency or of an account. */
+  private static ObjectNode withDefaults(ObjectNode sent, JsonNode record) {
+    var request = sent.deepCopy();
+    request.putIfAbsent("ledger", record.get("ledger"));
+    if (record.has("amount")) {
+      if (!request.has("code") && Json.number(request, "pending_id").signum() == 0) {
+        request.put("code", 1);
+      }
+      addDetailsToMetadata(request);
+      return request;
+    }
+    if (request.has("customer")) {
+      request.set("user_data_128", request.get("customer"));
+    }
+    if (request.has("kind") || !request.has("code")) {
+      var kind = request.path("kind").asText("customer");
+      request.put("code", request.path("code").asInt(FIRST_DEFAULT_CODE + KINDS.indexOf(kind)));
+      if (kind.equals("customer")) {
+        request.withArrayProperty("flags").add("debits_must_not_exceed_credits");
+      } else if (kind.equals("asset") || kind.equals("expense")) {
+        request.withArrayProperty("flags").add("credits_must_not_exceed_debits");
+      }
+    }
+    return request;
+  }
+
+  /** A node stores a transfer's details in its metadata. */
+  private static void addDetailsToMetadata(ObjectNode request) {
+    var metadata = request.withObjectProperty("metadata");
+    for (var name : List.of("remittance", "end_to_end_id", "purpose")) {
+      if (request.has(name)) {
+        metadata.set(name, request.get(name));
+      }
+    }
+    for (var role : List.of("debtor", "creditor")) {
+      for (var part : request.path(role).properties()) {
+        var key = part.getKey().replace("_number", "").replace("bank", "agent");
+        metadata.set(role + "_" + key, part.getValue());
+      }
+    }
   }
 
   /** Returns the first field that differs, or null. */

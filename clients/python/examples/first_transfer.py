@@ -1,7 +1,7 @@
-from shanraq import Client, NewAccount, NewTransfer
+from shanraq import Client, NewTransfer
 
 client = Client()
-client.create_account(NewAccount(id=1, ledger=978, code=1100))
-client.create_account(NewAccount(id=2, ledger=978, code=2000, flags=["debits_must_not_exceed_credits"]))
-client.transfer(NewTransfer(debit_account_id=1, credit_account_id=2, amount=10_000, ledger=978, code=100))
+client.open_account("Cash", "EUR", kind="asset", id=1)
+client.open_account("Ada Lovelace", "EUR", id=2)
+client.transfer(NewTransfer(debit_account_id=1, credit_account_id=2, amount=10_000, remittance="Deposit"))
 print(client.balance(2).balance)

@@ -2,7 +2,7 @@ from shanraq import Client, NewTransfer, NotDone, Refused, Unknown
 
 client = Client()
 id = client.new_id(beside=2)  # Store the id with the order before the first attempt.
-payment = NewTransfer(id=id, debit_account_id=2, credit_account_id=1, amount=10**9, ledger=978, code=200)
+payment = NewTransfer(id=id, debit_account_id=2, credit_account_id=1, amount=10**9)
 try:
     client.transfer(payment)
     print("paid")

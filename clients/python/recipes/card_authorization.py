@@ -1,27 +1,22 @@
-from shanraq import Client, NewAccount, NewTransfer, Refused
+from shanraq import Client, NewTransfer, Refused
 
-BANK, CARDHOLDER, SCHEME = 1, 2, 3
 client = Client()
-client.create_accounts(NewAccount(id=id, ledger=978, code=1100) for id in (BANK, SCHEME))
-client.create_account(
-    NewAccount(id=CARDHOLDER, ledger=978, code=2000, flags=["debits_must_not_exceed_credits"])
-)
+bank = client.open_account("Bank", "EUR", kind="asset")
+scheme = client.open_account("Card scheme", "EUR", kind="liability")
+cardholder = client.open_account("Ada Lovelace", "EUR", overdraft_limit=100_00)
 
 
 def payment(payer: int, payee: int, cents: int, timeout: int = 0) -> NewTransfer:
-    return NewTransfer(
-        debit_account_id=payer, credit_account_id=payee, amount=cents, ledger=978, code=200, timeout=timeout
-    )
+    return NewTransfer(debit_account_id=payer, credit_account_id=payee, amount=cents, timeout=timeout)
 
 
-client.transfer(payment(BANK, CARDHOLDER, 200_00), idempotency_key="salary")
-client.set_overdraft(CARDHOLDER, 100_00)
+client.transfer(payment(bank, cardholder, 200_00), idempotency_key="salary")
 
 # A hotel holds 150.00 for a week, and then 100.00 more for a longer stay.
 WEEK = 7 * 86_400
-stay = client.hold(payment(CARDHOLDER, SCHEME, 150_00, timeout=WEEK), idempotency_key="auth-1").id
+stay = client.hold(payment(cardholder, scheme, 150_00, timeout=WEEK), idempotency_key="auth-1").id
 client.adjust_transfer(stay, add_amount=100_00, timeout=2 * WEEK, idempotency_key="auth-1-increase-1")
-account = client.get_account(CARDHOLDER)
+account = client.get_account(cardholder)
 assert (account.balance, account.available, account.available_with_overdraft) == (200_00, -50_00, 50_00)
 
 # An increase beyond the overdraft is declined, and the hold stays as it was.
@@ -29,11 +24,11 @@ try:
     client.adjust_transfer(stay, add_amount=60_00, idempotency_key="auth-1-increase-2")
 except Refused as decline:
     print("declined:", decline.reason)
-assert client.balance(CARDHOLDER).debits_pending == 250_00
+assert client.balance(cardholder).debits_pending == 250_00
 
 # The first clearing keeps the rest. The last one releases the unused 20.00.
 client.capture_transfer(stay, 140_00, final=False, idempotency_key="clearing-1")
 client.capture_transfer(stay, 90_00, idempotency_key="clearing-2")
-account = client.get_account(CARDHOLDER)
+account = client.get_account(cardholder)
 assert (account.balance, account.debits_pending, account.available_with_overdraft) == (-30_00, 0, 70_00)
-assert client.balance(SCHEME).balance == 230_00
+assert client.balance(scheme).balance == 230_00

@@ -7,6 +7,7 @@ from shanraq._async_client import AsyncClient
 from shanraq._client import Client
 from shanraq._events import AsyncEventStream, EventStream
 from shanraq._results import AccountReceipt, TransferReceipt
+from shanraq._statement import Statement, StatementEntry
 from shanraq._webhooks import verify_webhook
 from shanraq.errors import Invalid, InvalidWebhook, NotDone, Refused, ShanraqError, Unknown, Waiting
 from shanraq.models import (
@@ -15,6 +16,7 @@ from shanraq.models import (
     Event,
     NewAccount,
     NewTransfer,
+    Party,
     Posting,
     QueryAccounts,
     QueryTransfers,
@@ -36,12 +38,15 @@ __all__ = [
     "NewAccount",
     "NewTransfer",
     "NotDone",
+    "Party",
     "Posting",
     "QueryAccounts",
     "QueryTransfers",
     "Refused",
     "ReplayWebhook",
     "ShanraqError",
+    "Statement",
+    "StatementEntry",
     "TransferReceipt",
     "Unknown",
     "UpdateWebhook",

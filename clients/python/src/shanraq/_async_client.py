@@ -7,20 +7,22 @@ import threading
 import time
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import date, datetime
 from functools import partial
-from typing import Any, Self
+from typing import Any, Literal, Self, Unpack
 from urllib.parse import urlencode
 
 from shanraq._batcher import BATCH_TRANSFERS_MAX, Batcher, EncodedTransfer
 from shanraq._chains import FULL_AMOUNT, Item, Record, assign_ids, resolve_replays
 from shanraq._config import FilePath, TokenSource, resolve_addresses, resolve_credentials, resolve_tls
+from shanraq._details import Details
 from shanraq._events import AsyncEventStream
 from shanraq._ids import IdIssuer
 from shanraq._pages import Records
 from shanraq._results import AccountReceipt, TransferReceipt, create_request, refusal
 from shanraq._retry import retry
 from shanraq._runtime import Runtime, Tasks
+from shanraq._statement import Statement
 from shanraq._transport import Request, Transport
 from shanraq._values import RequestModel, ResponseModel, encode, encode_json, exact_integer, moment_text
 from shanraq.errors import NotDone, Unknown, Waiting
@@ -62,6 +64,7 @@ from shanraq.models import (
 )
 
 Metadata = dict[str, Any]
+AccountKind = Literal["customer", "asset", "liability", "equity", "income", "expense"]
 AccountAmounts = Mapping[int, int] | Mapping[str, int] | Mapping[int | str, int]
 """Amounts by account. An `int` key is an id, and a `str` key is an account number."""
 
@@ -132,6 +135,36 @@ class AsyncClient:
         A transfer belongs beside its debit account, and a capture, void or refund beside its transfer.
         """
         return await self._ids.new_id(None if beside is None else _id(beside, "beside"), self._deadline())
+
+    async def open_account(
+        self,
+        name: str,
+        currency: str,
+        *,
+        kind: AccountKind = "customer",
+        account_number: str | None = None,
+        customer: int | None = None,
+        overdraft_limit: int | None = None,
+        id: int | None = None,
+        metadata: Metadata | None = None,
+        idempotency_key: str | None = None,
+    ) -> int:
+        """Opens an account with all its parts and returns its id, or raises `Refused`.
+
+        A second call opens another account, unless it has the same `id` or key. After `Unknown`, repeat the
+        call with its key, or else with the id in `error.ids`. `create_account` takes every other field.
+        """
+        account = NewAccount(
+            id=id,
+            name=name,
+            currency=currency,
+            kind=kind,
+            account_number=account_number,
+            customer=customer,
+            overdraft_limit=overdraft_limit,
+            metadata=metadata,
+        )
+        return (await self.create_account(account, idempotency_key=idempotency_key)).id
 
     async def create_account(
         self, account: NewAccount, *, idempotency_key: str | None = None
@@ -219,6 +252,8 @@ class AsyncClient:
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
+        currency: str | None = None,
+        **details: Unpack[Details],
     ) -> TransferReceipt:
         """Posts `amount` of a hold, by default all of it, and releases the rest."""
         amount = FULL_AMOUNT if amount is None else amount
@@ -229,6 +264,8 @@ class AsyncClient:
                 amount=amount,
                 flags=["post_pending_transfer"],
                 metadata=metadata,
+                currency=currency,
+                **details,
             ),
             idempotency_key=idempotency_key,
         )
@@ -240,11 +277,19 @@ class AsyncClient:
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
+        currency: str | None = None,
+        **details: Unpack[Details],
     ) -> TransferReceipt:
         """Releases a hold."""
         return await self.transfer(
             NewTransfer(
-                id=id, pending_id=pending_id, amount=0, flags=["void_pending_transfer"], metadata=metadata
+                id=id,
+                pending_id=pending_id,
+                amount=0,
+                flags=["void_pending_transfer"],
+                metadata=metadata,
+                currency=currency,
+                **details,
             ),
             idempotency_key=idempotency_key,
         )
@@ -258,12 +303,13 @@ class AsyncClient:
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
+        **details: Unpack[Details],
     ) -> Booking:
         """Posts `amount` of what remains of a hold, by default all. With `final=False`, the rest stays held.
 
         Unlike `capture`, it also works after an earlier capture or an adjustment. It books a transaction.
         """
-        fields = {"id": id, "amount": amount, "final": _final(final), "metadata": metadata}
+        fields = {"id": id, "amount": amount, "final": _final(final), "metadata": metadata, **details}
         return await self._follow_up(
             "/v1/transfers/{}/capture", hold_id, CaptureTransaction, fields, idempotency_key
         )
@@ -275,9 +321,10 @@ class AsyncClient:
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
+        **details: Unpack[Details],
     ) -> Booking:
         """Releases what remains of a hold. Unlike `void`, it also works after a capture or an adjustment."""
-        fields = {"id": id, "metadata": metadata}
+        fields = {"id": id, "metadata": metadata, **details}
         return await self._follow_up(
             "/v1/transfers/{}/void", hold_id, VoidTransaction, fields, idempotency_key
         )
@@ -303,9 +350,10 @@ class AsyncClient:
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
+        **details: Unpack[Details],
     ) -> Booking:
         """Returns `amount` of a posted transfer. Its refunds together never exceed what it posted."""
-        fields = {"id": id, "amount": amount, "metadata": metadata}
+        fields = {"id": id, "amount": amount, "metadata": metadata, **details}
         return await self._follow_up(
             "/v1/transfers/{}/refunds", transfer_id, CreateRefund, fields, idempotency_key
         )
@@ -318,9 +366,10 @@ class AsyncClient:
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
+        **details: Unpack[Details],
     ) -> Booking:
         """Refunds all that remains of a transfer."""
-        fields = {"id": id, "whole_transaction": whole_transaction, "metadata": metadata}
+        fields = {"id": id, "whole_transaction": whole_transaction, "metadata": metadata, **details}
         return await self._follow_up(
             "/v1/transfers/{}/reversal", transfer_id, CreateReversal, fields, idempotency_key
         )
@@ -336,6 +385,7 @@ class AsyncClient:
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
+        **details: Unpack[Details],
     ) -> Booking:
         """Posts a held transaction, by default in full. With `final=False`, the rest stays held.
 
@@ -346,6 +396,7 @@ class AsyncClient:
             "id": id,
             "final": _final(final),
             "metadata": metadata,
+            **details,
             **_portion(amount, accounts, amounts),
         }
         return await self._follow_up(
@@ -359,9 +410,10 @@ class AsyncClient:
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
+        **details: Unpack[Details],
     ) -> Booking:
         """Releases a held transaction."""
-        fields = {"id": id, "metadata": metadata}
+        fields = {"id": id, "metadata": metadata, **details}
         return await self._follow_up(
             "/v1/transactions/{}/void", transaction_id, VoidTransaction, fields, idempotency_key
         )
@@ -400,13 +452,14 @@ class AsyncClient:
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
+        **details: Unpack[Details],
     ) -> Booking:
         """Atomically refunds a transaction. By default, it refunds all that remains.
 
         The node divides `amount` among the legs. Alternatively, give amounts for credited accounts in
         `accounts`, or for legs in `amounts`.
         """
-        fields = {"id": id, "metadata": metadata, **_portion(amount, accounts, amounts)}
+        fields = {"id": id, "metadata": metadata, **details, **_portion(amount, accounts, amounts)}
         return await self._follow_up(
             "/v1/transactions/{}/refunds", transaction_id, RefundTransaction, fields, idempotency_key
         )
@@ -418,9 +471,10 @@ class AsyncClient:
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
+        **details: Unpack[Details],
     ) -> Booking:
         """Refunds all that remains of a transaction."""
-        fields = {"id": id, "metadata": metadata}
+        fields = {"id": id, "metadata": metadata, **details}
         return await self._follow_up(
             "/v1/transactions/{}/reversal", transaction_id, CreateReversal, fields, idempotency_key
         )
@@ -462,6 +516,29 @@ class AsyncClient:
         """Returns an account's balance and totals, now or `at` an earlier time."""
         query = "" if at is None else "?" + urlencode({"at": moment_text(at, "at")})
         return await self._read(f"/v1/accounts/{_id(account_id, 'account_id')}/balance{query}", Balance)
+
+    async def statement(
+        self,
+        account_id: int,
+        *,
+        start: date | int | str | None = None,
+        end: date | int | str | None = None,
+        time_zone: str | None = None,
+        pending: bool = False,
+    ) -> Statement:
+        """Returns an account's statement, by default from the beginning until now. Both ends are inclusive.
+
+        A `date` is a whole day in `time_zone`, by default the bank's. `pending` adds the open holds.
+        """
+        query = {"format": "json", "pending": json.dumps(pending)}
+        for key, name, bound in ("from", "start", start), ("to", "end", end):
+            if bound is not None:
+                is_day = isinstance(bound, date) and not isinstance(bound, datetime)
+                query[key] = str(bound) if is_day else moment_text(bound, name)
+        if time_zone is not None:
+            query["time_zone"] = time_zone
+        path = f"/v1/accounts/{_id(account_id, 'account_id')}/statement?{urlencode(query)}"
+        return await self._read(path, Statement)
 
     async def get_transfer(self, id: int) -> StoredTransfer:
         """Returns an applied transfer. If there is none, raises `Invalid` with the status 404."""

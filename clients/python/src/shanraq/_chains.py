@@ -6,6 +6,7 @@ So does a different chain with the same first member, and only the stored record
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 
+from shanraq._details import stored_metadata
 from shanraq._results import AccountReceipt, TransferReceipt
 from shanraq._values import decode, encode
 from shanraq.errors import NotDone
@@ -26,6 +27,14 @@ _TRANSFER_FIELDS = (
     "amount",
     *_ACCOUNT_FIELDS,
 )
+_CODE_AND_FLAGS_BY_KIND: dict[str, tuple[int, list[str]]] = {
+    "asset": (65501, ["credits_must_not_exceed_debits"]),
+    "customer": (65502, ["debits_must_not_exceed_credits"]),
+    "liability": (65503, []),
+    "equity": (65504, []),
+    "income": (65505, []),
+    "expense": (65506, ["credits_must_not_exceed_debits"]),
+}
 
 
 def _chains(items: Sequence[Item]) -> Iterator[range]:
@@ -76,7 +85,7 @@ async def resolve_replays[Receipt: (AccountReceipt, TransferReceipt)](
         corrected = {}
         for index in chain[1:]:
             record = stored[receipts[index].id]
-            if field := _first_difference(items[index], record, stored):
+            if field := _first_difference(_with_defaults(items[index], record), record, stored):
                 corrected = {
                     index: {"result": f"exists_with_different_{field}", "timestamp": record.timestamp}
                 }
@@ -84,6 +93,19 @@ async def resolve_replays[Receipt: (AccountReceipt, TransferReceipt)](
             corrected[index] = {"result": "exists", "timestamp": record.timestamp}
         for index, update in corrected.items():
             receipts[index] = receipts[index].model_copy(update=update)
+
+
+def _with_defaults(item: Item, record: Record) -> Item:
+    """Fills in what the node did. Only the node knows the ledger of a currency or of an account."""
+    defaults: dict[str, object] = {"ledger": item.ledger or record.ledger}
+    if isinstance(item, NewTransfer):
+        defaults["code"] = item.code or (0 if item.pending_id else 1)
+    else:
+        defaults["user_data_128"] = item.customer or item.user_data_128
+        if item.kind or not item.code:
+            code, flags = _CODE_AND_FLAGS_BY_KIND[item.kind or "customer"]
+            defaults |= {"code": item.code or code, "flags": [*(item.flags or ()), *flags]}
+    return item.model_copy(update=defaults)
 
 
 def _first_difference(item: Item, record: Record, stored: Mapping[int, Record]) -> str | None:
@@ -105,6 +127,6 @@ def _first_difference(item: Item, record: Record, stored: Mapping[int, Record]) 
     for field in fields:
         if requested[field] != getattr(record, field):
             return field
-    is_same_metadata = decode(encode(item)).get("metadata") == record.metadata
+    is_same_metadata = stored_metadata(decode(encode(item))) == (record.metadata or {})
     is_same_metadata &= getattr(item, "reference", None) in (None, getattr(record, "reference", None))
     return None if is_same_metadata or record.metadata_withheld else "metadata"

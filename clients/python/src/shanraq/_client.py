@@ -105,6 +105,7 @@ class Client:
 
     close = _blocking(AsyncClient.close)
     new_id = _blocking(AsyncClient.new_id)
+    open_account = _blocking(AsyncClient.open_account)
     create_account = _blocking(AsyncClient.create_account)
     create_accounts = _blocking(AsyncClient.create_accounts)
     set_overdraft = _blocking(AsyncClient.set_overdraft)
@@ -131,6 +132,7 @@ class Client:
     get_payment = _blocking(AsyncClient.get_payment)
     get_account = _blocking(AsyncClient.get_account)
     balance = _blocking(AsyncClient.balance)
+    statement = _blocking(AsyncClient.statement)
     get_transfer = _blocking(AsyncClient.get_transfer)
     create_webhook = _blocking(AsyncClient.create_webhook)
     list_webhooks = _blocking(AsyncClient.list_webhooks)

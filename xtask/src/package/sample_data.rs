@@ -1,5 +1,5 @@
 //! Transfers that the package tests create and later check for. The README's example opens their accounts, and books
-//! transfer 1.
+//! the first one.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;

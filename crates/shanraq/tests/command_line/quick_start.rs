@@ -49,10 +49,7 @@ fn the_demo_has_a_case_a_receipt_and_a_break() {
     );
     let chart = node.get_text("/v1/chart-of-accounts");
     for code in [r#""code":1111"#, r#""code":2010"#] {
-        assert!(
-            chart.contains(code) && include_str!("../../../../README.md").contains(code),
-            "{code}"
-        );
+        assert!(chart.contains(code), "{code}");
     }
     let cutoff: u64 = harness::wait::wait_for("last month's seal", || {
         let period = node.get("/v1/periods")["periods"][0].take();

@@ -21,9 +21,9 @@ func main() {
 	ledger := shanraq.NewAPIClient(configuration).DefaultAPI
 	ctx := context.Background()
 
-	bank := shanraq.NewAccount{Id: shanraq.PtrString("101"), Ledger: 1, Code: 1}
+	bank := shanraq.NewAccount{Id: shanraq.PtrString("101"), Ledger: shanraq.PtrInt64(1), Code: shanraq.PtrInt32(1)}
 	wallet := shanraq.NewAccount{
-		Id: shanraq.PtrString("102"), Ledger: 1, Code: 10,
+		Id: shanraq.PtrString("102"), Ledger: shanraq.PtrInt64(1), Code: shanraq.PtrInt32(10),
 		Flags:    []string{"debits_must_not_exceed_credits"},
 		Metadata: map[string]any{"customer": "K-17"},
 	}

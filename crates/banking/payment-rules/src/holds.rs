@@ -210,7 +210,7 @@ impl Planner<'_> {
             leg.ending == Some(Ending::Expired)
                 && last_expiry.saturating_sub(leg.expires_at()) <= COMMON_EXPIRY_NS
         };
-        let remaining = |leg: &Leg| (leg.is_open() || is_expiring(leg)).then(|| leg.latest.amount.0);
+        let remaining = |leg: &Leg| (leg.is_open() || is_expiring(leg)).then_some(leg.latest.amount.0);
         let remaining = Vec::from_iter(self.legs.iter().map(remaining));
         let amounts = match (self.change, portion.shares(&first_holds, &names)?) {
             (_, None) => remaining,

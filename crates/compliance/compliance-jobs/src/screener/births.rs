@@ -58,7 +58,7 @@ pub fn with_birth_date(mut label: Value, metadata: Option<&str>) -> Value {
 
 /// The dates of the flagged holders. A new account's is in its request, and an account that cannot be read has none.
 pub(super) async fn of_holders(node: &Node, flagged: &[Flagged]) -> HashMap<u128, BirthDate> {
-    let mut dates = HashMap::default();
+    let mut dates = HashMap::<AccountId, Option<BirthDate>>::default();
     for it in flagged {
         if let Target::Holder(id) = it.target {
             // Of two requests for one id, it is unknown which will open the account, so their dates must agree.

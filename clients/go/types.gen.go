@@ -115,6 +115,36 @@ func (e HoldStatusState) Valid() bool {
 	}
 }
 
+// Defines values for NewAccountKind.
+const (
+	NewAccountKindAsset     NewAccountKind = "asset"
+	NewAccountKindCustomer  NewAccountKind = "customer"
+	NewAccountKindEquity    NewAccountKind = "equity"
+	NewAccountKindExpense   NewAccountKind = "expense"
+	NewAccountKindIncome    NewAccountKind = "income"
+	NewAccountKindLiability NewAccountKind = "liability"
+)
+
+// Valid indicates whether the value is a known member of the NewAccountKind enum.
+func (e NewAccountKind) Valid() bool {
+	switch e {
+	case NewAccountKindAsset:
+		return true
+	case NewAccountKindCustomer:
+		return true
+	case NewAccountKindEquity:
+		return true
+	case NewAccountKindExpense:
+		return true
+	case NewAccountKindIncome:
+		return true
+	case NewAccountKindLiability:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for Order.
 const (
 	OrderNewestFirst Order = "newest_first"
@@ -735,6 +765,15 @@ type CaptureTransaction struct {
 	// Amount In minor units. It is divided among the transfers in proportion to what they hold.
 	Amount *Uint128 `json:"amount,omitempty"`
 
+	// Creditor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Creditor *Party `json:"creditor,omitempty"`
+
+	// Debtor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Debtor *Party `json:"debtor,omitempty"`
+
+	// EndToEndID The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+	EndToEndID string `json:"end_to_end_id,omitempty,omitzero"`
+
 	// Final With `false`, the rest stays held for further captures. Default: `true`, which releases it.
 	Final *bool `json:"final,omitempty"`
 
@@ -743,6 +782,12 @@ type CaptureTransaction struct {
 
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
+
+	// Purpose The purpose code of ISO 20022, such as SALA: four letters or digits.
+	Purpose string `json:"purpose,omitempty,omitzero"`
+
+	// Remittance Free text for the payee, of at most 1000 characters. It may have several lines.
+	Remittance string `json:"remittance,omitempty,omitzero"`
 
 	// Transfers At least one amount must be above 0. A final capture must list every transfer that still holds something.
 	Transfers []TransferAmount `json:"transfers,omitzero"`
@@ -753,11 +798,26 @@ type CreateRefund struct {
 	// Amount In minor units. Together, a transfer's refunds never exceed the amount that it posted.
 	Amount Uint128 `json:"amount"`
 
+	// Creditor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Creditor *Party `json:"creditor,omitempty"`
+
+	// Debtor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Debtor *Party `json:"debtor,omitempty"`
+
+	// EndToEndID The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+	EndToEndID string `json:"end_to_end_id,omitempty,omitzero"`
+
 	// ID The id of the refund, chosen by the client. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
 	ID Uint128 `json:"id,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
+
+	// Purpose The purpose code of ISO 20022, such as SALA: four letters or digits.
+	Purpose string `json:"purpose,omitempty,omitzero"`
+
+	// Remittance Free text for the payee, of at most 1000 characters. It may have several lines.
+	Remittance string `json:"remittance,omitempty,omitzero"`
 }
 
 // CreateReversal A refund of all that has not been refunded yet.
@@ -765,11 +825,26 @@ type CreateReversal struct {
 	// AccountingDate The day on which the reversal counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked.
 	AccountingDate string `json:"accounting_date,omitempty,omitzero"`
 
+	// Creditor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Creditor *Party `json:"creditor,omitempty"`
+
+	// Debtor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Debtor *Party `json:"debtor,omitempty"`
+
+	// EndToEndID The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+	EndToEndID string `json:"end_to_end_id,omitempty,omitzero"`
+
 	// ID The id of the reversal, chosen by the client. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
 	ID Uint128 `json:"id,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
+
+	// Purpose The purpose code of ISO 20022, such as SALA: four letters or digits.
+	Purpose string `json:"purpose,omitempty,omitzero"`
+
+	// Remittance Free text for the payee, of at most 1000 characters. It may have several lines.
+	Remittance string `json:"remittance,omitempty,omitzero"`
 
 	// WholeTransaction For a transfer: whether to also reverse all transfers that are linked with it. Default: false.
 	WholeTransaction bool `json:"whole_transaction,omitempty,omitzero"`
@@ -783,11 +858,20 @@ type CreateTransaction struct {
 	// ClosingEntry Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`.
 	ClosingEntry bool `json:"closing_entry,omitempty,omitzero"`
 
-	// Code A user-defined transaction category; must not be 0.
-	Code uint16 `json:"code"`
+	// Code A user-defined transaction category; must not be 0. Default: 1.
+	Code uint16 `json:"code,omitempty,omitzero"`
+
+	// Creditor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Creditor *Party `json:"creditor,omitempty"`
 
 	// Currency The currency code for the postings that have neither `ledger` nor `currency`.
 	Currency string `json:"currency,omitempty,omitzero"`
+
+	// Debtor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Debtor *Party `json:"debtor,omitempty"`
+
+	// EndToEndID The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+	EndToEndID string `json:"end_to_end_id,omitempty,omitzero"`
 
 	// ID Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
 	ID Uint128 `json:"id,omitempty,omitzero"`
@@ -801,8 +885,14 @@ type CreateTransaction struct {
 	// Postings The debits and credits.
 	Postings []Posting `json:"postings"`
 
+	// Purpose The purpose code of ISO 20022, such as SALA: four letters or digits.
+	Purpose string `json:"purpose,omitempty,omitzero"`
+
 	// Reference Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
 	Reference string `json:"reference,omitempty,omitzero"`
+
+	// Remittance Free text for the payee, of at most 1000 characters. It may have several lines.
+	Remittance string `json:"remittance,omitempty,omitzero"`
 
 	// Timeout With `pending`: seconds until the hold expires, or 0 for never.
 	Timeout uint32 `json:"timeout,omitempty,omitzero"`
@@ -949,16 +1039,28 @@ type HoldStatus struct {
 // HoldStatusState `open` while the amount is reserved.
 type HoldStatusState string
 
-// NewAccount An account to be created.
+// NewAccount An account to be created. It needs a `currency` or a `ledger`.
 type NewAccount struct {
-	// Code A user-defined chart of accounts code; must not be 0.
-	Code uint16 `json:"code"`
+	// AccountNumber A permanent IBAN, whose check digits are verified, or another number, optionally as `SCHEME:ID`.
+	AccountNumber string `json:"account_number,omitempty,omitzero"`
+
+	// Aliases At most 8 further search terms of up to 70 characters.
+	Aliases []string `json:"aliases,omitempty,omitzero"`
+
+	// Code A user-defined chart of accounts code; must not be 0. Default: that of the `kind`.
+	Code uint16 `json:"code,omitempty,omitzero"`
 
 	// CreditsPending Must be 0 or omitted, because a new account has no balance.
 	CreditsPending Uint128 `json:"credits_pending,omitempty,omitzero"`
 
 	// CreditsPosted Must be 0 or omitted, because a new account has no balance.
 	CreditsPosted Uint128 `json:"credits_posted,omitempty,omitzero"`
+
+	// Currency Selects the ledger with this currency, such as EUR. A currency of ISO 4217 gets its ledger on first use.
+	Currency string `json:"currency,omitempty,omitzero"`
+
+	// Customer Your id of the account's owner. It is stored as `user_data_128`.
+	Customer Uint128 `json:"customer,omitempty,omitzero"`
 
 	// DebitsPending Must be 0 or omitted, because a new account has no balance.
 	DebitsPending Uint128 `json:"debits_pending,omitempty,omitzero"`
@@ -969,14 +1071,23 @@ type NewAccount struct {
 	// Flags Flags that control the account's behaviour.
 	Flags []AccountFlag `json:"flags,omitempty,omitzero"`
 
-	// ID Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
+	// ID Must not be 0 or 2^128 - 1. Default: derived from the Idempotency-Key. Without either, a retry opens another account.
 	ID Uint128 `json:"id,omitempty,omitzero"`
 
-	// Ledger The account's ledger; must not be 0. Each ledger holds one currency or asset.
-	Ledger uint32 `json:"ledger"`
+	// Kind Stands for a default code, and adds its flags: a customer cannot be overdrawn beyond the limit, and neither can an asset or an expense be negative. Default: `customer`, unless a `code` is given.
+	Kind NewAccountKind `json:"kind,omitempty,omitzero"`
+
+	// Ledger The account's ledger, instead of `currency`; must not be 0. Each ledger holds one currency or asset.
+	Ledger uint32 `json:"ledger,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
+
+	// Name At most 140 characters. Stored encrypted.
+	Name string `json:"name,omitempty,omitzero"`
+
+	// OverdraftLimit How far a customer may be overdrawn. It needs the permission `compliance`, and is refused while approval is on.
+	OverdraftLimit Uint128 `json:"overdraft_limit,omitempty,omitzero"`
 
 	// Timestamp Only with the `imported` flag: the event's original time, in nanoseconds since 1970.
 	Timestamp Uint64 `json:"timestamp,omitempty,omitzero"`
@@ -991,19 +1102,34 @@ type NewAccount struct {
 	UserData64 Uint64 `json:"user_data_64,omitempty,omitzero"`
 }
 
+// NewAccountKind Stands for a default code, and adds its flags: a customer cannot be overdrawn beyond the limit, and neither can an asset or an expense be negative. Default: `customer`, unless a `code` is given.
+type NewAccountKind string
+
 // NewTransfer A transfer to be created: money moves from the debit account to the credit account.
 type NewTransfer struct {
 	// Amount In minor units: 1250 for 12.50. With `post_pending_transfer` it is the part of the hold to post, and the rest is released; [FullAmount] posts the whole hold, and the library rejects 0 or an omitted amount. With `void_pending_transfer` it must be 0 or omitted.
 	Amount Uint128 `json:"amount"`
 
-	// Code A user-defined transfer category; must not be 0. Optional when posting or voiding a hold.
+	// Code A user-defined transfer category; must not be 0. Default: 1, or the hold's when posting or voiding one.
 	Code uint16 `json:"code,omitempty,omitzero"`
 
 	// CreditAccountID The account to credit. Optional when posting or voiding a hold.
 	CreditAccountID Uint128 `json:"credit_account_id,omitempty,omitzero"`
 
+	// Creditor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Creditor *Party `json:"creditor,omitempty"`
+
+	// Currency The code of the accounts' currency, such as EUR. The transfer is refused if they have another.
+	Currency string `json:"currency,omitempty,omitzero"`
+
 	// DebitAccountID The account to debit. Optional when posting or voiding a hold.
 	DebitAccountID Uint128 `json:"debit_account_id,omitempty,omitzero"`
+
+	// Debtor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Debtor *Party `json:"debtor,omitempty"`
+
+	// EndToEndID The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+	EndToEndID string `json:"end_to_end_id,omitempty,omitzero"`
 
 	// Flags Flags that select the kind of transfer.
 	Flags []TransferFlag `json:"flags,omitempty,omitzero"`
@@ -1011,7 +1137,7 @@ type NewTransfer struct {
 	// ID Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
 	ID Uint128 `json:"id,omitempty,omitzero"`
 
-	// Ledger The ledger of both accounts. Optional when posting or voiding a hold.
+	// Ledger The ledger of both accounts. If it is omitted, it is taken from them.
 	Ledger uint32 `json:"ledger,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
@@ -1023,8 +1149,14 @@ type NewTransfer struct {
 	// PendingID The `pending` transfer (hold) to post or void.
 	PendingID Uint128 `json:"pending_id,omitempty,omitzero"`
 
+	// Purpose The purpose code of ISO 20022, such as SALA: four letters or digits.
+	Purpose string `json:"purpose,omitempty,omitzero"`
+
 	// Reference Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
 	Reference string `json:"reference,omitempty,omitzero"`
+
+	// Remittance Free text for the payee, of at most 1000 characters. It may have several lines.
+	Remittance string `json:"remittance,omitempty,omitzero"`
 
 	// Timeout With the `pending` flag: seconds until the hold expires, or 0 for never.
 	Timeout uint32 `json:"timeout,omitempty,omitzero"`
@@ -1045,21 +1177,36 @@ type NewTransfer struct {
 // Order defines model for Order.
 type Order string
 
-// Party Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
+// Party Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
 type Party struct {
-	// AccountNumber An IBAN or another account number.
+	// AccountNumber An IBAN or another account number, of at most 70 characters. One that has the shape of an IBAN must be valid.
 	AccountNumber string `json:"account_number,omitempty,omitzero"`
 
-	// Bank The BIC or clearing system member id that the payment states.
+	// Address The street address, of at most 500 characters. It may have several lines.
+	Address string `json:"address,omitempty,omitzero"`
+
+	// Bank A BIC or a clearing system's member id. One that has the shape of a BIC must be valid.
 	Bank string `json:"bank,omitempty,omitzero"`
 
-	// Country The country of that address, as stated.
+	// BankAddress The bank's address, of at most 500 characters. It may have several lines.
+	BankAddress string `json:"bank_address,omitempty,omitzero"`
+
+	// BankName The bank's name, of at most 140 characters.
+	BankName string `json:"bank_name,omitempty,omitzero"`
+
+	// Country The country of the address, usually a code of ISO 3166 such as DE.
 	Country string `json:"country,omitempty,omitzero"`
 
-	// Name The name of the person or company.
+	// CountryOfResidence The country in which the person lives, or from which the company is directed.
+	CountryOfResidence string `json:"country_of_residence,omitempty,omitzero"`
+
+	// Name The name of the person or company, of at most 140 characters.
 	Name string `json:"name,omitempty,omitzero"`
 
-	// Town The town of the address that the payment states.
+	// PostCode The postcode of the address, of at most 16 characters.
+	PostCode string `json:"post_code,omitempty,omitzero"`
+
+	// Town The town of the address, of at most 70 characters.
 	Town string `json:"town,omitempty,omitzero"`
 }
 
@@ -1317,7 +1464,7 @@ type QueryPayments struct {
 	// State The current state. Unless it is `booked`, the other conditions apply to the hold or to the refunded transfer.
 	State QueryPaymentsState `json:"state,omitempty,omitzero"`
 
-	// Text Part of the reference, or of a party's name or account number that the metadata states. Case, accents, spaces and punctuation are ignored. It has no index.
+	// Text Part of the reference, or of a party's name or account number that the payment states. Case, accents, spaces and punctuation are ignored. It has no index.
 	Text string `json:"text,omitempty,omitzero"`
 
 	// TimestampMax The latest time, in nanoseconds since 1970.
@@ -1383,11 +1530,26 @@ type RefundTransaction struct {
 	// Amount In minor units. It is divided among the transfers in proportion to what remains of them.
 	Amount *Uint128 `json:"amount,omitempty"`
 
+	// Creditor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Creditor *Party `json:"creditor,omitempty"`
+
+	// Debtor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Debtor *Party `json:"debtor,omitempty"`
+
+	// EndToEndID The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+	EndToEndID string `json:"end_to_end_id,omitempty,omitzero"`
+
 	// ID The id of the refund, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
 	ID Uint128 `json:"id,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
+
+	// Purpose The purpose code of ISO 20022, such as SALA: four letters or digits.
+	Purpose string `json:"purpose,omitempty,omitzero"`
+
+	// Remittance Free text for the payee, of at most 1000 characters. It may have several lines.
+	Remittance string `json:"remittance,omitempty,omitzero"`
 
 	// Transfers Only the listed transfers are refunded.
 	Transfers []TransferAmount `json:"transfers,omitzero"`
@@ -1566,7 +1728,7 @@ type StoredTransfer struct {
 	// CreditAccountID The credited account.
 	CreditAccountID Uint128 `json:"credit_account_id"`
 
-	// Creditor Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
+	// Creditor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
 	Creditor *Party `json:"creditor,omitempty"`
 
 	// DebitAccount The debit account's totals afterwards, unless a policy hides them.
@@ -1575,11 +1737,14 @@ type StoredTransfer struct {
 	// DebitAccountID The debited account.
 	DebitAccountID Uint128 `json:"debit_account_id"`
 
-	// Debtor Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
+	// Debtor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
 	Debtor *Party `json:"debtor,omitempty"`
 
-	// Description The `remittance` or `description` of its own or its inherited metadata.
+	// Description Its `remittance`, or else the `description` of its own or its inherited metadata.
 	Description string `json:"description,omitempty,omitzero"`
+
+	// EndToEndID The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+	EndToEndID string `json:"end_to_end_id,omitempty,omitzero"`
 
 	// Flags Flags that select the kind of transfer.
 	Flags []TransferFlag `json:"flags"`
@@ -1617,6 +1782,9 @@ type StoredTransfer struct {
 	// Pooled True if its transaction debits several accounts and credits several. Its two accounts were paired by position, so `debtor` and `creditor` are only what the text states.
 	Pooled bool `json:"pooled,omitempty,omitzero"`
 
+	// Purpose The purpose code of ISO 20022, such as SALA: four letters or digits.
+	Purpose string `json:"purpose,omitempty,omitzero"`
+
 	// Raw The JSON as it was received, including fields that this library does not know.
 	Raw json.RawMessage `json:"-"`
 
@@ -1628,6 +1796,9 @@ type StoredTransfer struct {
 
 	// Refunds The refunds of a transfer, as far as you may read them.
 	Refunds *RefundStatus `json:"refunds,omitempty"`
+
+	// Remittance Free text for the payee, of at most 1000 characters. It may have several lines.
+	Remittance string `json:"remittance,omitempty,omitzero"`
 
 	// RenewalOf For a hold that continues another after a capture with `final: false` or an adjustment: the first hold.
 	RenewalOf Uint128 `json:"renewal_of,omitempty,omitzero"`
@@ -1809,10 +1980,10 @@ type TransferResult struct {
 	// Reason With `id_already_failed`: the reason for the original failure, if known.
 	Reason ResultCode `json:"reason,omitempty,omitzero"`
 
-	// RefusedBy `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` leaves the id unused.
+	// RefusedBy `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` and `invalid_party` leave the id unused.
 	RefusedBy string `json:"refused_by,omitempty,omitzero"`
 
-	// RefusedField With `card_number`: the field that holds it, such as `metadata.description`.
+	// RefusedField With `card_number` or `invalid_party`: the field to correct, such as `metadata.description` or `creditor.account_number`.
 	RefusedField string `json:"refused_field,omitempty,omitzero"`
 
 	// Result The result code. `created` and `exists` both mean that the transfer was applied exactly once.
@@ -1842,11 +2013,26 @@ type UpdateWebhook struct {
 
 // VoidTransaction The release of what a transaction or one hold still holds.
 type VoidTransaction struct {
+	// Creditor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Creditor *Party `json:"creditor,omitempty"`
+
+	// Debtor Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
+	Debtor *Party `json:"debtor,omitempty"`
+
+	// EndToEndID The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+	EndToEndID string `json:"end_to_end_id,omitempty,omitzero"`
+
 	// ID The id of the void, which is a transaction of its own. A retry with the same id books nothing more. Omit it to derive it from the `Idempotency-Key`.
 	ID Uint128 `json:"id,omitempty,omitzero"`
 
 	// Metadata Any JSON object of at most 4096 bytes. Stored encrypted.
 	Metadata json.RawMessage `json:"metadata,omitempty,omitzero"`
+
+	// Purpose The purpose code of ISO 20022, such as SALA: four letters or digits.
+	Purpose string `json:"purpose,omitempty,omitzero"`
+
+	// Remittance Free text for the payee, of at most 1000 characters. It may have several lines.
+	Remittance string `json:"remittance,omitempty,omitzero"`
 }
 
 // WebhookAttempt One request to an endpoint.

@@ -9,20 +9,37 @@ export interface components {
       /** @description The accounts. */
       accounts: components["schemas"]["NewAccount"][];
     };
-    /** @description An account to be created. */
+    /** @description An account to be created. It needs a `currency` or a `ledger`. */
     NewAccount: {
+      /** @description Must not be 0 or 2^128 - 1. Default: derived from the Idempotency-Key. Without either, a retry opens another account. */
+      id?: bigint;
+      /** @description Selects the ledger with this currency, such as EUR. A currency of ISO 4217 gets its ledger on first use. */
+      currency?: string;
+      /**
+       * @description Stands for a default code, and adds its flags: a customer cannot be overdrawn beyond the limit, and neither can an asset or an expense be negative. Default: `customer`, unless a `code` is given.
+       * @enum {string}
+       */
+      kind?: "customer" | "asset" | "liability" | "equity" | "income" | "expense";
+      /** @description At most 140 characters. Stored encrypted. */
+      name?: string;
+      /** @description At most 8 further search terms of up to 70 characters. */
+      aliases?: string[];
+      /** @description A permanent IBAN, whose check digits are verified, or another number, optionally as `SCHEME:ID`. */
+      account_number?: string;
+      /** @description Your id of the account's owner. It is stored as `user_data_128`. */
+      customer?: bigint;
+      /** @description How far a customer may be overdrawn. It needs the permission `compliance`, and is refused while approval is on. */
+      overdraft_limit?: bigint;
       /**
        * Format: int64
-       * @description The account's ledger; must not be 0. Each ledger holds one currency or asset.
+       * @description The account's ledger, instead of `currency`; must not be 0. Each ledger holds one currency or asset.
        */
-      ledger: number;
+      ledger?: number;
       /**
        * Format: int32
-       * @description A user-defined chart of accounts code; must not be 0.
+       * @description A user-defined chart of accounts code; must not be 0. Default: that of the `kind`.
        */
-      code: number;
-      /** @description Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key. */
-      id?: bigint;
+      code?: number;
       /** @description Flags that control the account's behaviour. */
       flags?: (
         | "linked"
@@ -78,12 +95,14 @@ export interface components {
       timeout?: number;
       /**
        * Format: int64
-       * @description The ledger of both accounts. Optional when posting or voiding a hold.
+       * @description The ledger of both accounts. If it is omitted, it is taken from them.
        */
       ledger?: number;
+      /** @description The code of the accounts' currency, such as EUR. The transfer is refused if they have another. */
+      currency?: string;
       /**
        * Format: int32
-       * @description A user-defined transfer category; must not be 0. Optional when posting or voiding a hold.
+       * @description A user-defined transfer category; must not be 0. Default: 1, or the hold's when posting or voiding one.
        */
       code?: number;
       /** @description Flags that select the kind of transfer. */
@@ -116,18 +135,49 @@ export interface components {
       metadata?: Metadata;
       /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
       reference?: string;
+      debtor?: components["schemas"]["Party"];
+      creditor?: components["schemas"]["Party"];
+      /** @description Free text for the payee, of at most 1000 characters. It may have several lines. */
+      remittance?: string;
+      /** @description The payer's id for the payment, which travels to the payee. It has at most 35 characters. */
+      end_to_end_id?: string;
+      /** @description The purpose code of ISO 20022, such as SALA: four letters or digits. */
+      purpose?: string;
+    };
+    /** @description Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that. */
+    Party: {
+      /** @description The name of the person or company, of at most 140 characters. */
+      name?: string;
+      /** @description An IBAN or another account number, of at most 70 characters. One that has the shape of an IBAN must be valid. */
+      account_number?: string;
+      /** @description A BIC or a clearing system's member id. One that has the shape of a BIC must be valid. */
+      bank?: string;
+      /** @description The bank's name, of at most 140 characters. */
+      bank_name?: string;
+      /** @description The bank's address, of at most 500 characters. It may have several lines. */
+      bank_address?: string;
+      /** @description The street address, of at most 500 characters. It may have several lines. */
+      address?: string;
+      /** @description The postcode of the address, of at most 16 characters. */
+      post_code?: string;
+      /** @description The town of the address, of at most 70 characters. */
+      town?: string;
+      /** @description The country of the address, usually a code of ISO 3166 such as DE. */
+      country?: string;
+      /** @description The country in which the person lives, or from which the company is directed. */
+      country_of_residence?: string;
     };
     /** @description A transaction between any number of accounts. Debits must equal credits in every ledger. */
     CreateTransaction: {
-      /**
-       * Format: int32
-       * @description A user-defined transaction category; must not be 0.
-       */
-      code: number;
       /** @description The debits and credits. */
       postings: components["schemas"]["PostingInput"][];
       /** @description Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key. */
       id?: bigint;
+      /**
+       * Format: int32
+       * @description A user-defined transaction category; must not be 0. Default: 1.
+       */
+      code?: number;
       /** @description The currency code for the postings that have neither `ledger` nor `currency`. */
       currency?: string;
       /** @description For your own reference, such as an order. */
@@ -143,6 +193,14 @@ export interface components {
       metadata?: Metadata;
       /** @description Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted. */
       reference?: string;
+      debtor?: components["schemas"]["Party"];
+      creditor?: components["schemas"]["Party"];
+      /** @description Free text for the payee, of at most 1000 characters. It may have several lines. */
+      remittance?: string;
+      /** @description The payer's id for the payment, which travels to the payee. It has at most 35 characters. */
+      end_to_end_id?: string;
+      /** @description The purpose code of ISO 20022, such as SALA: four letters or digits. */
+      purpose?: string;
       /** @description Whether to hold the amounts until the transaction is captured or voided. */
       pending?: boolean;
       /**
@@ -260,6 +318,14 @@ export interface components {
       id?: bigint;
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
+      debtor?: components["schemas"]["Party"];
+      creditor?: components["schemas"]["Party"];
+      /** @description Free text for the payee, of at most 1000 characters. It may have several lines. */
+      remittance?: string;
+      /** @description The payer's id for the payment, which travels to the payee. It has at most 35 characters. */
+      end_to_end_id?: string;
+      /** @description The purpose code of ISO 20022, such as SALA: four letters or digits. */
+      purpose?: string;
     };
     /** @description A refund of all that has not been refunded yet. */
     CreateReversal: {
@@ -271,6 +337,14 @@ export interface components {
       accounting_date?: string;
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
+      debtor?: components["schemas"]["Party"];
+      creditor?: components["schemas"]["Party"];
+      /** @description Free text for the payee, of at most 1000 characters. It may have several lines. */
+      remittance?: string;
+      /** @description The payer's id for the payment, which travels to the payee. It has at most 35 characters. */
+      end_to_end_id?: string;
+      /** @description The purpose code of ISO 20022, such as SALA: four letters or digits. */
+      purpose?: string;
     };
     /** @description A refund of a transaction. Give at most one of `amount`, `accounts` and `transfers`, or none to refund all that remains. */
     RefundTransaction: {
@@ -284,6 +358,14 @@ export interface components {
       transfers?: components["schemas"]["TransferAmount"][];
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
+      debtor?: components["schemas"]["Party"];
+      creditor?: components["schemas"]["Party"];
+      /** @description Free text for the payee, of at most 1000 characters. It may have several lines. */
+      remittance?: string;
+      /** @description The payer's id for the payment, which travels to the payee. It has at most 35 characters. */
+      end_to_end_id?: string;
+      /** @description The purpose code of ISO 20022, such as SALA: four letters or digits. */
+      purpose?: string;
     };
     /** @description How much to capture or add for one account that a transaction credits, or to refund from it. */
     AccountAmount: {
@@ -315,6 +397,14 @@ export interface components {
       final?: boolean;
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
+      debtor?: components["schemas"]["Party"];
+      creditor?: components["schemas"]["Party"];
+      /** @description Free text for the payee, of at most 1000 characters. It may have several lines. */
+      remittance?: string;
+      /** @description The payer's id for the payment, which travels to the payee. It has at most 35 characters. */
+      end_to_end_id?: string;
+      /** @description The purpose code of ISO 20022, such as SALA: four letters or digits. */
+      purpose?: string;
     };
     /** @description The release of what a transaction or one hold still holds. */
     VoidTransaction: {
@@ -322,6 +412,14 @@ export interface components {
       id?: bigint;
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
+      debtor?: components["schemas"]["Party"];
+      creditor?: components["schemas"]["Party"];
+      /** @description Free text for the payee, of at most 1000 characters. It may have several lines. */
+      remittance?: string;
+      /** @description The payer's id for the payment, which travels to the payee. It has at most 35 characters. */
+      end_to_end_id?: string;
+      /** @description The purpose code of ISO 20022, such as SALA: four letters or digits. */
+      purpose?: string;
     };
     /** @description An increase or an extension of a held transaction or of one hold. Give `add_amount` or `add_accounts`, a `timeout`, or both. */
     AdjustHold: {
@@ -341,7 +439,7 @@ export interface components {
     QueryPayments: {
       /** @description The whole reference, exactly as it was booked. */
       reference?: string;
-      /** @description Part of the reference, or of a party's name or account number that the metadata states. Case, accents, spaces and punctuation are ignored. It has no index. */
+      /** @description Part of the reference, or of a party's name or account number that the payment states. Case, accents, spaces and punctuation are ignored. It has no index. */
       text?: string;
       /**
        * Format: int64
@@ -454,10 +552,13 @@ export interface components {
         | "ledger_must_not_be_zero"
         | "code_must_not_be_zero"
         | "imported_event_timestamp_must_not_regress"
+        | "exists_with_different_name"
+        | "exists_with_different_account_number"
+        | "exists_with_different_overdraft_limit"
         | (string & {});
       /** @description When the event was applied, in nanoseconds since 1970. */
       timestamp: bigint;
-      /** @description The id derived from the Idempotency-Key. */
+      /** @description The id, unless the request chose it. */
       id?: bigint;
     };
     /** @description The results of creating transfers. */
@@ -633,9 +734,9 @@ export interface components {
         | "exists_with_different_not_before"
         | "scheduled_transfer_cancelled"
         | (string & {});
-      /** @description `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` leaves the id unused. */
+      /** @description `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` and `invalid_party` leave the id unused. */
       refused_by?: string;
-      /** @description With `card_number`: the field that holds it, such as `metadata.description`. */
+      /** @description With `card_number` or `invalid_party`: the field to correct, such as `metadata.description` or `creditor.account_number`. */
       refused_field?: string;
     };
     /** @description An account's four running totals. */
@@ -904,10 +1005,16 @@ export interface components {
       renewal_of?: bigint;
       /** @description Its own reference, or that of its transaction, hold or refunded original. */
       reference?: string;
-      /** @description The `remittance` or `description` of its own or its inherited metadata. */
+      /** @description Its `remittance`, or else the `description` of its own or its inherited metadata. */
       description?: string;
       debtor?: components["schemas"]["Party"];
       creditor?: components["schemas"]["Party"];
+      /** @description Free text for the payee, of at most 1000 characters. It may have several lines. */
+      remittance?: string;
+      /** @description The payer's id for the payment, which travels to the payee. It has at most 35 characters. */
+      end_to_end_id?: string;
+      /** @description The purpose code of ISO 20022, such as SALA: four letters or digits. */
+      purpose?: string;
       /** @description What the metadata of its transaction, hold and refunded original adds to its own. */
       inherited_metadata?: Metadata;
       /** @description True if what it inherits is missing, because another shard could not be reached. */
@@ -945,19 +1052,6 @@ export interface components {
       refundable: bigint;
       /** @description The ids of up to 1,000 refunds, oldest first. */
       ids: bigint[];
-    };
-    /** @description Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that. */
-    Party: {
-      /** @description The name of the person or company. */
-      name?: string;
-      /** @description An IBAN or another account number. */
-      account_number?: string;
-      /** @description The BIC or clearing system member id that the payment states. */
-      bank?: string;
-      /** @description The town of the address that the payment states. */
-      town?: string;
-      /** @description The country of that address, as stated. */
-      country?: string;
     };
     /** @description An account's totals at a point in time. */
     Balance: {
@@ -1392,11 +1486,13 @@ export interface components {
 export const shapes = {
   CreateAccounts: { required: ["accounts"], fields: { accounts: ["NewAccount"] } },
   NewAccount: {
-    required: ["ledger", "code"],
+    required: [],
     fields: {
+      id: "u128",
+      customer: "u128",
+      overdraft_limit: "u128",
       ledger: 4294967295,
       code: 65535,
-      id: "u128",
       debits_pending: "u128",
       debits_posted: "u128",
       credits_pending: "u128",
@@ -1426,18 +1522,23 @@ export const shapes = {
       user_data_64: "u64",
       user_data_32: 4294967295,
       metadata: "metadata",
+      debtor: "Party",
+      creditor: "Party",
     },
   },
+  Party: { required: [], fields: {} },
   CreateTransaction: {
-    required: ["code", "postings"],
+    required: ["postings"],
     fields: {
-      code: 65535,
       postings: ["PostingInput"],
       id: "u128",
+      code: 65535,
       user_data_128: "u128",
       user_data_64: "u64",
       user_data_32: 4294967295,
       metadata: "metadata",
+      debtor: "Party",
+      creditor: "Party",
       timeout: 4294967295,
     },
   },
@@ -1468,8 +1569,11 @@ export const shapes = {
       limit: 8190,
     },
   },
-  CreateRefund: { required: ["amount"], fields: { amount: "u128", id: "u128", metadata: "metadata" } },
-  CreateReversal: { required: [], fields: { id: "u128", metadata: "metadata" } },
+  CreateRefund: {
+    required: ["amount"],
+    fields: { amount: "u128", id: "u128", metadata: "metadata", debtor: "Party", creditor: "Party" },
+  },
+  CreateReversal: { required: [], fields: { id: "u128", metadata: "metadata", debtor: "Party", creditor: "Party" } },
   RefundTransaction: {
     required: [],
     fields: {
@@ -1478,6 +1582,8 @@ export const shapes = {
       accounts: ["AccountAmount"],
       transfers: ["TransferAmount"],
       metadata: "metadata",
+      debtor: "Party",
+      creditor: "Party",
     },
   },
   AccountAmount: { required: ["amount"], fields: { amount: "u128", account_id: "u128" } },
@@ -1490,9 +1596,11 @@ export const shapes = {
       accounts: ["AccountAmount"],
       transfers: ["TransferAmount"],
       metadata: "metadata",
+      debtor: "Party",
+      creditor: "Party",
     },
   },
-  VoidTransaction: { required: [], fields: { id: "u128", metadata: "metadata" } },
+  VoidTransaction: { required: [], fields: { id: "u128", metadata: "metadata", debtor: "Party", creditor: "Party" } },
   AdjustHold: {
     required: [],
     fields: { id: "u128", add_amount: "u128", add_accounts: ["AccountAmount"], timeout: 4294967295 },
@@ -1615,7 +1723,6 @@ export const shapes = {
     required: ["refunded", "refundable", "ids"],
     fields: { refunded: "u128", refundable: "u128", ids: ["u128"] },
   },
-  Party: { required: [], fields: {} },
   Balance: {
     required: [
       "account_id",

@@ -9,23 +9,51 @@ from shanraq._values import U16, U32, U64, U128, Moment, RequestModel, ResponseM
 
 class NewAccount(RequestModel):
     """
-    An account to be created.
+    An account to be created. It needs a `currency` or a `ledger`.
     """
 
     model_config = ConfigDict(
         arbitrary_types_allowed=True,
     )
-    ledger: U32
-    """
-    The account's ledger; must not be 0. Each ledger holds one currency or asset.
-    """
-    code: U16
-    """
-    A user-defined chart of accounts code; must not be 0.
-    """
     id: U128 | None = None
     """
-    Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
+    Must not be 0 or 2^128 - 1. Default: derived from the Idempotency-Key. Without either, a retry opens another account.
+    """
+    currency: str | None = None
+    """
+    Selects the ledger with this currency, such as EUR. A currency of ISO 4217 gets its ledger on first use.
+    """
+    kind: Literal["customer", "asset", "liability", "equity", "income", "expense"] | None = None
+    """
+    Stands for a default code, and adds its flags: a customer cannot be overdrawn beyond the limit, and neither can an asset or an expense be negative. Default: `customer`, unless a `code` is given.
+    """
+    name: str | None = None
+    """
+    At most 140 characters. Stored encrypted.
+    """
+    aliases: list[str] | None = None
+    """
+    At most 8 further search terms of up to 70 characters.
+    """
+    account_number: str | None = None
+    """
+    A permanent IBAN, whose check digits are verified, or another number, optionally as `SCHEME:ID`.
+    """
+    customer: U128 | None = None
+    """
+    Your id of the account's owner. It is stored as `user_data_128`.
+    """
+    overdraft_limit: U128 | None = None
+    """
+    How far a customer may be overdrawn. It needs the permission `compliance`, and is refused while approval is on.
+    """
+    ledger: U32 | None = None
+    """
+    The account's ledger, instead of `currency`; must not be 0. Each ledger holds one currency or asset.
+    """
+    code: U16 | None = None
+    """
+    A user-defined chart of accounts code; must not be 0. Default: that of the `kind`.
     """
     flags: (
         list[
@@ -81,93 +109,50 @@ class NewAccount(RequestModel):
     """
 
 
-class NewTransfer(RequestModel):
+class Party(ResponseModel):
     """
-    A transfer to be created: money moves from the debit account to the credit account.
+    Who pays or is paid. It may be a customer of another bank, for whom a clearing account stands. A response shows the party that the payment states, or else the holder of the account, if you may read that.
     """
 
-    model_config = ConfigDict(
-        arbitrary_types_allowed=True,
-    )
-    amount: U128
+    name: str | None = None
     """
-    In minor units: 1250 for 12.50. Required unless the transfer posts or voids a hold. With `post_pending_transfer` it is the part of the hold to post, and the rest is released; 340282366920938463463374607431768211455 (2^128 - 1), or an omitted amount, posts the whole hold. With `void_pending_transfer` it must be 0 or omitted.
+    The name of the person or company, of at most 140 characters.
     """
-    id: U128 | None = None
+    account_number: str | None = None
     """
-    Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
+    An IBAN or another account number, of at most 70 characters. One that has the shape of an IBAN must be valid.
     """
-    debit_account_id: U128 | None = None
+    bank: str | None = None
     """
-    The account to debit. Optional when posting or voiding a hold.
+    A BIC or a clearing system's member id. One that has the shape of a BIC must be valid.
     """
-    credit_account_id: U128 | None = None
+    bank_name: str | None = None
     """
-    The account to credit. Optional when posting or voiding a hold.
+    The bank's name, of at most 140 characters.
     """
-    pending_id: U128 | None = None
+    bank_address: str | None = None
     """
-    The `pending` transfer (hold) to post or void.
+    The bank's address, of at most 500 characters. It may have several lines.
     """
-    timeout: U32 | None = None
+    address: str | None = None
     """
-    With the `pending` flag: seconds until the hold expires, or 0 for never.
+    The street address, of at most 500 characters. It may have several lines.
     """
-    ledger: U32 | None = None
+    post_code: str | None = None
     """
-    The ledger of both accounts. Optional when posting or voiding a hold.
+    The postcode of the address, of at most 16 characters.
     """
-    code: U16 | None = None
+    town: str | None = None
     """
-    A user-defined transfer category; must not be 0. Optional when posting or voiding a hold.
+    The town of the address, of at most 70 characters.
     """
-    flags: (
-        list[
-            Literal[
-                "linked",
-                "pending",
-                "post_pending_transfer",
-                "void_pending_transfer",
-                "balancing_debit",
-                "balancing_credit",
-                "closing_debit",
-                "closing_credit",
-                "imported",
-                "scheduled",
-            ]
-        ]
-        | None
-    ) = None
+    country: str | None = None
     """
-    Flags that select the kind of transfer.
+    The country of the address, usually a code of ISO 3166 such as DE.
     """
-    timestamp: U64 | None = None
+    country_of_residence: str | None = None
     """
-    Only with the `imported` flag: the event's original time, in nanoseconds since 1970.
-    """
-    not_before: Moment | None = None
-    """
-    The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then. Nanoseconds since 1970, or RFC 3339.
-    """
-    user_data_128: U128 | None = None
-    """
-    For your own reference, such as an order.
-    """
-    user_data_64: U64 | None = None
-    """
-    For your own reference, such as a time.
-    """
-    user_data_32: U32 | None = None
-    """
-    For your own reference, such as a place.
-    """
-    metadata: dict[str, Any] | None = None
-    """
-    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
-    """
-    reference: str | None = None
-    """
-    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+    The country in which the person lives, or from which the company is directed.
     """
 
 
@@ -291,6 +276,20 @@ class CreateRefund(RequestModel):
     """
     Any JSON object of at most 4096 bytes. Stored encrypted.
     """
+    debtor: Party | None = None
+    creditor: Party | None = None
+    remittance: str | None = None
+    """
+    Free text for the payee, of at most 1000 characters. It may have several lines.
+    """
+    end_to_end_id: str | None = None
+    """
+    The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+    """
+    purpose: str | None = None
+    """
+    The purpose code of ISO 20022, such as SALA: four letters or digits.
+    """
 
 
 class CreateReversal(RequestModel):
@@ -316,6 +315,20 @@ class CreateReversal(RequestModel):
     metadata: dict[str, Any] | None = None
     """
     Any JSON object of at most 4096 bytes. Stored encrypted.
+    """
+    debtor: Party | None = None
+    creditor: Party | None = None
+    remittance: str | None = None
+    """
+    Free text for the payee, of at most 1000 characters. It may have several lines.
+    """
+    end_to_end_id: str | None = None
+    """
+    The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+    """
+    purpose: str | None = None
+    """
+    The purpose code of ISO 20022, such as SALA: four letters or digits.
     """
 
 
@@ -391,6 +404,20 @@ class CaptureTransaction(RequestModel):
     """
     Any JSON object of at most 4096 bytes. Stored encrypted.
     """
+    debtor: Party | None = None
+    creditor: Party | None = None
+    remittance: str | None = None
+    """
+    Free text for the payee, of at most 1000 characters. It may have several lines.
+    """
+    end_to_end_id: str | None = None
+    """
+    The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+    """
+    purpose: str | None = None
+    """
+    The purpose code of ISO 20022, such as SALA: four letters or digits.
+    """
 
 
 class VoidTransaction(RequestModel):
@@ -408,6 +435,20 @@ class VoidTransaction(RequestModel):
     metadata: dict[str, Any] | None = None
     """
     Any JSON object of at most 4096 bytes. Stored encrypted.
+    """
+    debtor: Party | None = None
+    creditor: Party | None = None
+    remittance: str | None = None
+    """
+    Free text for the payee, of at most 1000 characters. It may have several lines.
+    """
+    end_to_end_id: str | None = None
+    """
+    The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+    """
+    purpose: str | None = None
+    """
+    The purpose code of ISO 20022, such as SALA: four letters or digits.
     """
 
 
@@ -451,7 +492,7 @@ class QueryPayments(RequestModel):
     """
     text: str | None = None
     """
-    Part of the reference, or of a party's name or account number that the metadata states. Case, accents, spaces and punctuation are ignored. It has no index.
+    Part of the reference, or of a party's name or account number that the payment states. Case, accents, spaces and punctuation are ignored. It has no index.
     """
     ledger: U32 | None = None
     """
@@ -596,7 +637,7 @@ class AccountResult(ResponseModel):
     """
     id: U128 | None = None
     """
-    The id derived from the Idempotency-Key.
+    The id, unless the request chose it.
     """
 
 
@@ -777,33 +818,6 @@ class RefundStatus(ResponseModel):
     ids: list[U128]
     """
     The ids of up to 1,000 refunds, oldest first.
-    """
-
-
-class Party(ResponseModel):
-    """
-    Who pays or is paid: the party that the payment's metadata states, or else the holder of the account, if you may read that.
-    """
-
-    name: str | None = None
-    """
-    The name of the person or company.
-    """
-    account_number: str | None = None
-    """
-    An IBAN or another account number.
-    """
-    bank: str | None = None
-    """
-    The BIC or clearing system member id that the payment states.
-    """
-    town: str | None = None
-    """
-    The town of the address that the payment states.
-    """
-    country: str | None = None
-    """
-    The country of that address, as stated.
     """
 
 
@@ -1216,14 +1230,111 @@ class CreateAccounts(RequestModel):
     """
 
 
-class CreateTransfers(RequestModel):
+class NewTransfer(RequestModel):
     """
-    Transfers to be created, in order.
+    A transfer to be created: money moves from the debit account to the credit account.
     """
 
-    transfers: list[NewTransfer]
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    amount: U128
     """
-    The transfers.
+    In minor units: 1250 for 12.50. Required unless the transfer posts or voids a hold. With `post_pending_transfer` it is the part of the hold to post, and the rest is released; 340282366920938463463374607431768211455 (2^128 - 1), or an omitted amount, posts the whole hold. With `void_pending_transfer` it must be 0 or omitted.
+    """
+    id: U128 | None = None
+    """
+    Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
+    """
+    debit_account_id: U128 | None = None
+    """
+    The account to debit. Optional when posting or voiding a hold.
+    """
+    credit_account_id: U128 | None = None
+    """
+    The account to credit. Optional when posting or voiding a hold.
+    """
+    pending_id: U128 | None = None
+    """
+    The `pending` transfer (hold) to post or void.
+    """
+    timeout: U32 | None = None
+    """
+    With the `pending` flag: seconds until the hold expires, or 0 for never.
+    """
+    ledger: U32 | None = None
+    """
+    The ledger of both accounts. If it is omitted, it is taken from them.
+    """
+    currency: str | None = None
+    """
+    The code of the accounts' currency, such as EUR. The transfer is refused if they have another.
+    """
+    code: U16 | None = None
+    """
+    A user-defined transfer category; must not be 0. Default: 1, or the hold's when posting or voiding one.
+    """
+    flags: (
+        list[
+            Literal[
+                "linked",
+                "pending",
+                "post_pending_transfer",
+                "void_pending_transfer",
+                "balancing_debit",
+                "balancing_credit",
+                "closing_debit",
+                "closing_credit",
+                "imported",
+                "scheduled",
+            ]
+        ]
+        | None
+    ) = None
+    """
+    Flags that select the kind of transfer.
+    """
+    timestamp: U64 | None = None
+    """
+    Only with the `imported` flag: the event's original time, in nanoseconds since 1970.
+    """
+    not_before: Moment | None = None
+    """
+    The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then. Nanoseconds since 1970, or RFC 3339.
+    """
+    user_data_128: U128 | None = None
+    """
+    For your own reference, such as an order.
+    """
+    user_data_64: U64 | None = None
+    """
+    For your own reference, such as a time.
+    """
+    user_data_32: U32 | None = None
+    """
+    For your own reference, such as a place.
+    """
+    metadata: dict[str, Any] | None = None
+    """
+    Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+    reference: str | None = None
+    """
+    Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+    """
+    debtor: Party | None = None
+    creditor: Party | None = None
+    remittance: str | None = None
+    """
+    Free text for the payee, of at most 1000 characters. It may have several lines.
+    """
+    end_to_end_id: str | None = None
+    """
+    The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+    """
+    purpose: str | None = None
+    """
+    The purpose code of ISO 20022, such as SALA: four letters or digits.
     """
 
 
@@ -1235,10 +1346,6 @@ class CreateTransaction(RequestModel):
     model_config = ConfigDict(
         arbitrary_types_allowed=True,
     )
-    code: U16
-    """
-    A user-defined transaction category; must not be 0.
-    """
     postings: list[Posting]
     """
     The debits and credits.
@@ -1246,6 +1353,10 @@ class CreateTransaction(RequestModel):
     id: U128 | None = None
     """
     Chosen by the client; must not be 0 or 2^128 - 1. Optional if the request has an Idempotency-Key.
+    """
+    code: U16 | None = None
+    """
+    A user-defined transaction category; must not be 0. Default: 1.
     """
     currency: str | None = None
     """
@@ -1270,6 +1381,20 @@ class CreateTransaction(RequestModel):
     reference: str | None = None
     """
     Searchable text of 1 to 140 characters, such as an order number. It need not be unique. Stored encrypted.
+    """
+    debtor: Party | None = None
+    creditor: Party | None = None
+    remittance: str | None = None
+    """
+    Free text for the payee, of at most 1000 characters. It may have several lines.
+    """
+    end_to_end_id: str | None = None
+    """
+    The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+    """
+    purpose: str | None = None
+    """
+    The purpose code of ISO 20022, such as SALA: four letters or digits.
     """
     pending: bool | None = None
     """
@@ -1316,6 +1441,20 @@ class RefundTransaction(RequestModel):
     metadata: dict[str, Any] | None = None
     """
     Any JSON object of at most 4096 bytes. Stored encrypted.
+    """
+    debtor: Party | None = None
+    creditor: Party | None = None
+    remittance: str | None = None
+    """
+    Free text for the payee, of at most 1000 characters. It may have several lines.
+    """
+    end_to_end_id: str | None = None
+    """
+    The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+    """
+    purpose: str | None = None
+    """
+    The purpose code of ISO 20022, such as SALA: four letters or digits.
     """
 
 
@@ -1364,11 +1503,11 @@ class TransferResult(ResponseModel):
     """
     refused_by: str | None = None
     """
-    `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` leaves the id unused.
+    `limit` or `compliance`, if such a control refused the transfer, which uses up its id. `card_number` and `invalid_party` leave the id unused.
     """
     refused_field: str | None = None
     """
-    With `card_number`: the field that holds it, such as `metadata.description`.
+    With `card_number` or `invalid_party`: the field to correct, such as `metadata.description` or `creditor.account_number`.
     """
 
 
@@ -1525,10 +1664,22 @@ class StoredTransfer(ResponseModel):
     """
     description: str | None = None
     """
-    The `remittance` or `description` of its own or its inherited metadata.
+    Its `remittance`, or else the `description` of its own or its inherited metadata.
     """
     debtor: Party | None = None
     creditor: Party | None = None
+    remittance: str | None = None
+    """
+    Free text for the payee, of at most 1000 characters. It may have several lines.
+    """
+    end_to_end_id: str | None = None
+    """
+    The payer's id for the payment, which travels to the payee. It has at most 35 characters.
+    """
+    purpose: str | None = None
+    """
+    The purpose code of ISO 20022, such as SALA: four letters or digits.
+    """
     inherited_metadata: dict[str, Any] | None = None
     """
     What the metadata of its transaction, hold and refunded original adds to its own.
@@ -1807,6 +1958,17 @@ class TransactionUpdate(ResponseModel):
     metadata: dict[str, Any] | None = None
     """
     Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted.
+    """
+
+
+class CreateTransfers(RequestModel):
+    """
+    Transfers to be created, in order.
+    """
+
+    transfers: list[NewTransfer]
+    """
+    The transfers.
     """
 
 

@@ -154,6 +154,12 @@ impl StatedPayment {
         }
     }
 
+    /// The parties and attributes that this text alone states.
+    #[must_use]
+    pub fn details(&self) -> payment_model::details::PaymentDetails {
+        Fields::parse_for_details(&self.json).details()
+    }
+
     /// The mistyped IBANs and BICs of both parties.
     #[must_use]
     pub fn invalid_identifiers(&self) -> Vec<InvalidIdentifier> {

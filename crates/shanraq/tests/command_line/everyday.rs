@@ -8,6 +8,22 @@ const IBAN: &str = "DE89370400440532013000";
 
 #[test]
 #[ignore = "slow: runs the binary"]
+fn transfer_get_shows_the_details_and_accepts_the_id_of_a_capture() {
+    let node = euro_node();
+    node.run_ok(&format!(
+        "{PAY} --id 1 --amount 1EUR --flag pending --creditor name=Hotel --remittance Room"
+    ));
+    node.send("POST", "/v1/transfers/1/capture", "", r#"{"id":"2"}"#)
+        .expect("the node responds");
+    let shown = node.run_ok("transfer get 1 2 --json").json();
+    assert_eq!(shown[0]["creditor"]["name"], "Hotel");
+    assert_eq!(shown[0]["remittance"], "Room");
+    assert_eq!(shown[1]["transaction_id"], "2");
+    assert_eq!(shown[1]["pending_id"], "1");
+}
+
+#[test]
+#[ignore = "slow: runs the binary"]
 fn currencies_account_numbers_and_dates_are_accepted() {
     let node = euro_node();
     node.run_ok(&format!("account set-number 2 {IBAN}"));

@@ -97,6 +97,7 @@ pub mod time_zone;
 pub mod tools;
 pub mod transfer;
 mod transfer_details;
+mod transfer_get;
 mod transfer_list;
 pub mod transfer_replay;
 pub mod trial_balance;

@@ -1,7 +1,7 @@
 //! `shanraq transfer`: creates and queries transfers on a running node.
 
 use crate::commands::transfer_details::DetailArgs;
-use crate::commands::{transfer_list, transfer_replay};
+use crate::commands::{transfer_get, transfer_list, transfer_replay};
 use crate::output;
 use crate::time_arg::{DayBound, TimeArg};
 use anyhow::{Context, Result, bail};
@@ -226,32 +226,7 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
         ),
         Action::Cancel { ids } => cancel(&mut args.remote.connect()?, ids, json),
         Action::Replay(replay) => transfer_replay::run(&args.remote, replay),
-        Action::Get { ids, .. } => {
-            let mut remote = args.remote.connect()?;
-            // Read the schedule first, so that a transfer applied in between is not missed. The key may lack
-            // permission to read it.
-            let states = remote.transfer_states(ids).unwrap_or_default();
-            let transfers = remote.lookup_transfers(ids)?;
-            let descriptions = remote.ledger_descriptions()?;
-            let values = transfers
-                .iter()
-                .map(|it| output::transfer_to_json(it, &descriptions));
-            let values = values.collect::<Result<Vec<_>>>()?;
-            output::print(&values, json)?;
-            let is_applied = |id: &u128| values.iter().any(|value| value["id"] == id.to_string());
-            let is_scheduled = |id: &u128| {
-                let state = states.iter().find(|state| convert::number(state.id) == *id);
-                state.is_some_and(|state| state.state() == proto::transfer_state::State::Scheduled)
-                    && !is_applied(id)
-            };
-            let (scheduled, others): (Vec<u128>, Vec<u128>) = ids.iter().copied().partition(is_scheduled);
-            for id in &scheduled {
-                eprintln!(
-                    "shanraq: transfer {id} is scheduled and has not been applied yet; `shanraq transfer get --state` shows when it is due"
-                );
-            }
-            Ok(output::report_missing("transfer", &others, &values) && scheduled.is_empty())
-        }
+        Action::Get { ids, .. } => transfer_get::run(&args.remote, ids),
     }
 }
 

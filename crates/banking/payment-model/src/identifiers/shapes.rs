@@ -54,7 +54,9 @@ pub fn check_bank_code(
     }
     let letters = text.trim().chars().take(13);
     let code: String = letters.map(|it| latin_lookalike(it).unwrap_or(it)).collect();
-    let is_code = (7..=12).contains(&code.len())
+    // Six characters name a bank and its country. A shorter text may be a placeholder, such as `NONE`.
+    let shortest = if label == Label::Standard { 6 } else { 7 };
+    let is_code = (shortest..=12).contains(&code.len())
         && code.bytes().all(|it| it.is_ascii_alphanumeric())
         && code.bytes().take(4).all(|it| it.is_ascii_alphabetic());
     if !is_code {
@@ -109,6 +111,11 @@ mod tests {
             ("DEUTDEF", Neutral, false),
             ("DEUTDEFF50", Neutral, false),
             ("INGBNL2", Standard, false),
+            ("COBADE", Standard, false),
+            ("COBADE", Neutral, true),
+            ("NONE", Standard, true),
+            ("NOTPROVIDED", Standard, true),
+            ("COBAZZFF", Standard, true),
             ("\u{422}ULPKZKA", Neutral, false),
             ("37040044", Standard, true),
             ("GBDSC123456", Neutral, true),

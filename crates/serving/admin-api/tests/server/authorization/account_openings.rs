@@ -163,6 +163,20 @@ async fn a_retry_by_id_changes_nothing_and_names_the_part_that_differs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_retry_reports_that_the_overdraft_limit_is_gone() {
+    let bank = Bank::empty().await;
+    let request = [ann(Value::Null)];
+    assert_eq!(result_names(&bank.open(&request).await), "created");
+    bank.put_as_root("/v1/accounts/4/overdraft", json!({ "limit": 0 }))
+        .await;
+    assert_eq!(
+        result_names(&bank.open(&request).await),
+        "exists_with_different_overdraft_limit"
+    );
+    assert_eq!(bank.server.node.controls().compliance().overdraft(4).limit, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_idempotency_key_covers_the_parts() {
     let bank = Bank::empty().await;
     let account = ann(json!({ "id": null, "metadata": { "a": 1, "b": 2 } }));

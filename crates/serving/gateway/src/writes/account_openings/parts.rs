@@ -224,7 +224,8 @@ impl Writes {
         Ok(None)
     }
 
-    /// A retry may arrive after a renaming or a lowered limit, so the first name and the highest limit match too.
+    /// A retry may arrive after a renaming or a lowered limit, so the first name and the highest limit match too. An
+    /// account without a limit never matches, because a restore keeps only the highest limit of a lost opening.
     fn compare_part(&self, opening: &AccountOpening, part: Part<'_>) -> Result<Stored, AuthError> {
         let (id, records) = (opening.account.id, self.node.records());
         let (is_present, is_same) = match part {
@@ -252,7 +253,7 @@ impl Writes {
                 let stored = self.node.controls().compliance().overdraft(id.0);
                 (
                     stored.highest > 0,
-                    [stored.limit, stored.highest].contains(&limit),
+                    stored.limit > 0 && [stored.limit, stored.highest].contains(&limit),
                 )
             }
         };

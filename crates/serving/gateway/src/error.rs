@@ -16,9 +16,9 @@ pub enum AuthError {
     /// The policies deny the transfers at these indexes of a batch.
     #[error("createTransfers is not allowed")]
     TransfersNotAllowed(Vec<usize>),
-    /// A refund of a transfer has the id of a refund of a transaction, or the reverse.
-    #[error("a different refund is already booked under this id")]
-    RefundIdUsed,
+    /// A follow-up has an id that already names something else on its route, or a refund on the other route.
+    #[error("a different payment is already booked under this id")]
+    FollowUpIdUsed,
     /// A rule that no policy can change forbids the request.
     #[error("{0}")]
     Forbidden(&'static str),

@@ -134,6 +134,31 @@ async fn a_transfer_and_a_transaction_with_one_id_each_keep_their_own_routes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_follow_up_is_refused_if_its_id_would_name_another_transfer_on_its_route() {
+    const CONFLICT: &str = "409 exists_with_different_flags";
+    let bank = bank_with_wallet().await;
+    hold_sale(&bank).await;
+    assert_eq!(put(&bank, transfer(30, 1, 2, 5, Value::Null)).await, "201 booked");
+    let (held, captured) = ("held 100 0 0 0", "held 70 30 0 30");
+    #[rustfmt::skip]
+    let steps = [
+        ("transfers/7/capture", part(30, 30), CONFLICT, held),
+        ("transfers/7/void", json!({ "id": 30 }), CONFLICT, held),
+        ("transfers/7/adjust", json!({ "id": 30, "timeout": 60 }), CONFLICT, held),
+        ("transfers/7/capture", part(8, 30), "201 booked", captured),
+        ("transfers/8/refunds", json!({ "id": 30, "amount": 10 }), CONFLICT, captured),
+        ("transfers/8/reversal", json!({ "id": 30, "whole_transaction": true }), CONFLICT, captured),
+        ("transactions/8/refunds", json!({ "id": 30, "amount": 10 }), "201 booked", "held 70 30 10 20"),
+    ];
+    run(&bank, 7, &steps).await;
+    assert_eq!(put(&bank, transfer(8, 1, 2, 5, Value::Null)).await, "201 booked");
+    assert_eq!(
+        post(&bank, "transfers/7/capture", part(8, 30)).await,
+        "200 booked"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_payment_with_a_hidden_leg_is_missing_on_the_other_routes_too() {
     let bank = bank_with_wallet().await;
     hold_sale(&bank).await;

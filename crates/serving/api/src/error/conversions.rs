@@ -23,7 +23,7 @@ impl From<AuthError> for ApiError {
             AuthError::Unauthenticated(reason) => Self::Unauthenticated(reason),
             AuthError::NotAllowed(operation) => Self::NotAllowed(operation),
             AuthError::TransfersNotAllowed(indexes) => Self::TransfersNotAllowed(indexes),
-            AuthError::RefundIdUsed => Self::TransferConflict {
+            AuthError::FollowUpIdUsed => Self::TransferConflict {
                 result: ledger::CreateTransferResult::ExistsWithDifferentFlags.name(),
                 index: None,
             },

@@ -3,6 +3,7 @@
 use crate::action::LOOKUP_TRANSFERS;
 use crate::writes::idempotency::KeyScope;
 use crate::{AuthError, PaymentText, Portion, Request, RequestKey, Write, Writes};
+use boxed_async::boxed;
 use ledger::{Transfer, TransferId};
 use node::{SubmitError, TransferRecord};
 use payment_rules::{HoldChange, IdUsage, OwnId, Refusal};
@@ -75,6 +76,24 @@ impl Writes {
             },
         });
         Ok(own.collect())
+    }
+
+    /// Guards a follow-up that is requested on a transfer's route, but booked as a transaction. That route looks for a
+    /// transfer first, so the follow-up's id would name another payment. A retry passes.
+    ///
+    /// Every used id gets the same error, which therefore tells nothing else about a hidden transfer.
+    #[boxed]
+    pub(crate) async fn require_no_transfer_with_id(
+        &self,
+        request: Request<'_>,
+        id: u128,
+    ) -> Result<(), AuthError> {
+        let ids = [id, self.leg_id(id, 0)].map(TransferId);
+        let records = self.transfer_records(request.deadline, &ids).await?;
+        if records[0] != TransferRecord::Unused && records[1] == TransferRecord::Unused {
+            return Err(AuthError::FollowUpIdUsed);
+        }
+        Ok(())
     }
 
     /// Transfers that describe only what a request says, for the markers of its idempotency key. They are never booked.

@@ -101,6 +101,7 @@ impl Writes {
             let detail = "cannot be added to one leg, because the controls judge the whole payment; adjust its transaction, or place a new hold if it has none";
             return Err(AuthError::invalid_field("/add_amount", detail));
         }
+        self.require_no_transfer_with_id(request, follow_up.id).await?;
         self.change_holds(request, legs, change, follow_up).await
     }
 

@@ -64,6 +64,7 @@ impl Writes {
             if !payment_rules::has_one_total(&legs) {
                 return Err(AuthError::SeveralLegs);
             }
+            self.require_no_transfer_with_id(request, refund.id).await?;
             return Box::pin(self.refund_legs(request, legs, &portion, refund)).await;
         }
         let original = legs[0];
@@ -159,6 +160,7 @@ impl Writes {
             return Box::pin(self.refund_transfer(request, member, None, reversal)).await;
         }
         let legs = self.reads.legs_to_refund(lookup, &named).await?;
+        self.require_no_transfer_with_id(request, reversal.id).await?;
         Box::pin(self.refund_legs(request, legs, &Portion::All, reversal)).await
     }
 
@@ -295,7 +297,7 @@ impl Writes {
     /// the other kind would use, if that is still unused.
     ///
     /// # Errors
-    /// [`AuthError::RefundIdUsed`] if a refund has used it, or waits for approval under it.
+    /// [`AuthError::FollowUpIdUsed`] if a refund has used it, or waits for approval under it.
     async fn id_of_other_route(
         &self,
         request: Request<'_>,
@@ -309,7 +311,7 @@ impl Writes {
             .proposals()
             .any(|it| begins_with_id(it) && it.is_open(now))
         {
-            return Err(AuthError::RefundIdUsed);
+            return Err(AuthError::FollowUpIdUsed);
         }
         match self.transfer_records(request.deadline, &[id]).await?.pop() {
             Some(TransferRecord::Unused) => Ok(Some(id)),
@@ -318,7 +320,7 @@ impl Writes {
                     .node
                     .refund_records(vec![id, TransferId(other.user_data_128)]);
                 match self.await_read(request.deadline, read).await?.original_of(&other) {
-                    Some(_) => Err(AuthError::RefundIdUsed),
+                    Some(_) => Err(AuthError::FollowUpIdUsed),
                     None => Ok(None),
                 }
             }

@@ -64,9 +64,9 @@ fn print_listed_banks(index: &Index, searcher: &Searcher) {
 
 /// The texts of a payment as a node screens them. The lines of an address are also searched together.
 fn texts(row: &[String; 10]) -> Vec<(&'static str, TextKind, String)> {
-    let mut texts = Vec::new();
-    for column in [1, 4, 5, 6] {
-        texts.push((COLUMNS[column], TextKind::Name, row[column].clone()));
+    let mut texts = vec![("name", TextKind::Name, row[1].clone())];
+    for column in [4, 5, 6] {
+        texts.push((COLUMNS[column], TextKind::FreeText, row[column].clone()));
     }
     texts.push(("bank", TextKind::Bank, row[7].clone()));
     for (field, lines) in [("address", &row[2..4]), ("bank address", &row[8..10])] {

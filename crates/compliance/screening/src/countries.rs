@@ -82,7 +82,7 @@ impl Places {
     /// A bank's name is also read as an address.
     pub fn find(&self, kind: TextKind, text: &str) -> Vec<&str> {
         let (codes, words): (Vec<&str>, _) = match kind {
-            TextKind::Name => (countries_of_mentions(text), String::new()),
+            TextKind::Name | TextKind::FreeText => (countries_of_mentions(text), String::new()),
             TextKind::Identifier => (
                 text.split([':', '/', ',', '\n'])
                     .filter_map(country_of_identifier)

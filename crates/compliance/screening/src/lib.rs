@@ -20,7 +20,7 @@
 //! - The default threshold: `matcher/mod.rs`. The score's costs: `matcher/score.rs`.
 //! - Word weights: `matcher/name.rs`. Spelling distance: `matcher/spelling.rs`.
 //! - Transliteration and disguises: `matcher/words.rs`. Titles and legal forms: `matcher/lexicon.rs`.
-//! - Candidates: `matcher/shortlist.rs`. Chance matches: `matcher/chance.rs` and `matcher/context.rs`.
+//! - Candidates: `matcher/shortlist.rs`. Chance matches: `matcher/chance.rs`, `matcher/context.rs` and `matcher/mention.rs`.
 //! - Explanations: `matcher/explanation.rs`.
 //! - Dates of birth: `birth.rs`. Countries: `countries.rs`. Bank codes and account numbers: `identifier.rs`.
 

@@ -19,6 +19,8 @@ const PARTICLES: [&str; 14] = [
 pub enum TextKind {
     /// It is matched against all listed names.
     Name,
+    /// A remittance text, a description or a reference, in which one short or ordinary word names nobody.
+    FreeText,
     /// A bank's name, which must match more closely if it is spelled differently, because many banks' names differ in a few letters.
     Bank,
     /// A BIC or an account number, which only matches exactly.
@@ -76,7 +78,7 @@ impl Lookup {
     /// May panic unless `index` is the one that was given to [`Lookup::new`].
     pub fn search(&self, index: &Index, kind: TextKind, text: &str, threshold: f32) -> Vec<Hit> {
         self.search_with(index, kind, text, threshold, &|name| {
-            index.search_with(name, kind == TextKind::Bank, threshold, None, &|| false)
+            index.search_with(name, kind, threshold, None, &|| false)
         })
         .expect("nothing cancels the search")
     }
@@ -92,7 +94,7 @@ impl Lookup {
         let mut hits = self.identifier_hits(index, text);
         match kind {
             TextKind::Identifier | TextKind::Place => {}
-            TextKind::Name => hits.extend(search_name(text)?),
+            TextKind::Name | TextKind::FreeText => hits.extend(search_name(text)?),
             TextKind::Bank => {
                 let is_party = |hit: &Hit| matches!(hit.kind, EntryKind::Individual | EntryKind::Entity);
                 hits.extend(search_name(text)?.into_iter().filter(is_party));

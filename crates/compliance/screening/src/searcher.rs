@@ -35,21 +35,15 @@ impl Searcher {
 
     /// Returns one hit for each matching entry, best first, or `None` if `is_cancelled` stopped the search.
     pub fn search(&self, kind: TextKind, text: &str, is_cancelled: &dyn Fn() -> bool) -> Option<Vec<Hit>> {
-        // The other kinds cost less to look up than to remember.
-        let key = matches!(kind, TextKind::Name | TextKind::Bank | TextKind::Address)
+        // These kinds cost less to look up than to remember.
+        let key = (!matches!(kind, TextKind::Identifier | TextKind::Place))
             .then(|| self.clean_texts.key(kind as u8, text));
         if key.is_some_and(|key| self.clean_texts.get(key).is_some()) {
             return Some(Vec::new());
         }
-        let is_bank = kind == TextKind::Bank;
         let search_name = |name: &str| {
-            self.index.search_with(
-                name,
-                is_bank,
-                self.threshold,
-                self.shortlist.as_ref(),
-                is_cancelled,
-            )
+            self.index
+                .search_with(name, kind, self.threshold, self.shortlist.as_ref(), is_cancelled)
         };
         let hits = self
             .lookup

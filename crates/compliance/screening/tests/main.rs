@@ -6,6 +6,7 @@ mod fuzz;
 mod limits;
 mod lists;
 mod matching;
+mod mentions;
 mod offline;
 mod readers;
 mod samples;

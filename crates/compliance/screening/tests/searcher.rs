@@ -108,7 +108,7 @@ fn a_searcher_agrees_with_the_reference_with_empty_warm_and_tiny_caches() {
     });
     for (text, (threshold, [tiny, large])) in texts.iter().zip(THRESHOLDS.iter().zip(&searchers).cycle()) {
         // A text that is clean as an address can be a hit as a name.
-        for kind in [TextKind::Address, TextKind::Name] {
+        for kind in [TextKind::Address, TextKind::FreeText, TextKind::Name] {
             let expected = lookup.search(&index, kind, text, *threshold);
             for searcher in [tiny, large, large] {
                 assert_eq!(

@@ -6,8 +6,8 @@ use super::Hit;
 use super::lexicon::{Class, LEXICON};
 use super::verbatim::{AMBIGUOUS, SHIP_WORDS, fold};
 use super::vocabulary::Uses;
-use crate::EntryKind;
 use crate::countries::country_named;
+use crate::{EntryKind, TextKind};
 use std::cell::OnceCell;
 use std::ops::Range;
 
@@ -16,7 +16,8 @@ const PHRASE_WORDS_MAX: usize = 6;
 
 /// The text that is screened.
 pub(super) struct Context<'a> {
-    text: &'a str,
+    pub text: &'a str,
+    pub kind: TextKind,
     folded: OnceCell<String>,
 }
 
@@ -38,11 +39,16 @@ enum Doubt {
 }
 
 impl<'a> Context<'a> {
-    pub fn new(text: &'a str) -> Self {
+    pub fn new(text: &'a str, kind: TextKind) -> Self {
         Self {
             text,
+            kind,
             folded: OnceCell::new(),
         }
+    }
+
+    pub fn folded(&self) -> &str {
+        self.folded.get_or_init(|| fold(self.text))
     }
 
     /// Lowers the score if the surroundings explain the hit.
@@ -61,7 +67,7 @@ impl<'a> Context<'a> {
         let Some(doubt) = Doubt::of(&name, hit.kind, has_legal_form) else {
             return hit;
         };
-        let words = Vec::from_iter(self.folded.get_or_init(|| fold(self.text)).split(' '));
+        let words = Vec::from_iter(self.folded().split(' '));
         let is_explained = |at: &Range<usize>| {
             let (before, after) = (&words[..at.start], &words[at.end..]);
             doubt.applies(&Surroundings { before, after }, &hit)

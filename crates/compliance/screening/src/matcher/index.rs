@@ -5,11 +5,13 @@
 use super::Hit;
 use super::context::Context;
 use super::listed_names::{EntryId, IndexedName, NameId, indexed_names, verbatim_names};
+use super::mention::Mention;
 use super::outline::Outline;
 use super::search::Search;
 use super::shortlist::Shortlist;
 use super::terms::Terms;
 use super::verbatim::VerbatimNames;
+use crate::TextKind;
 use crate::list::List;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -61,7 +63,7 @@ impl Index {
     /// The whole of `name` is searched, in time that is linear in its length. See
     /// [`NAME_BYTES_MAX`](crate::NAME_BYTES_MAX). A [`Searcher`](crate::Searcher) is faster for many names.
     pub fn search(&self, name: &str, threshold: f32) -> Vec<Hit> {
-        self.search_with(name, false, threshold, None, &|| false)
+        self.search_with(name, TextKind::Name, threshold, None, &|| false)
             .expect("nothing cancels the search")
     }
 
@@ -69,20 +71,20 @@ impl Index {
     pub(crate) fn search_with(
         &self,
         name: &str,
-        is_bank: bool,
+        kind: TextKind,
         threshold: f32,
         shortlist: Option<&Shortlist>,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Option<Vec<Hit>> {
         let mut best = Search {
             index: self,
-            is_bank,
+            kind,
             threshold,
             shortlist,
             is_cancelled,
         }
         .run(name)?;
-        self.add_verbatim(name, threshold, |_| true, &mut best);
+        self.add_verbatim(name, kind, threshold, |_| true, &mut best);
         let mut hits: Vec<Hit> = best.into_values().collect();
         hits.sort_by(|left, right| right.score.total_cmp(&left.score));
         Some(hits)
@@ -96,19 +98,20 @@ impl Index {
         is_wanted: impl Fn(&Hit) -> bool,
     ) -> Vec<Hit> {
         let mut best = BTreeMap::new();
-        self.add_verbatim(text, threshold, is_wanted, &mut best);
+        self.add_verbatim(text, TextKind::Address, threshold, is_wanted, &mut best);
         best.into_values().collect()
     }
 
     fn add_verbatim(
         &self,
         text: &str,
+        kind: TextKind,
         threshold: f32,
         is_wanted: impl Fn(&Hit) -> bool,
         best: &mut BTreeMap<EntryId, Hit>,
     ) {
         // A long text may repeat a name many times, and each judgment reads all of it.
-        let (context, mut judged) = (Context::new(text), BTreeSet::new());
+        let (context, mut judged) = (Context::new(text, kind), BTreeSet::new());
         for found in self.verbatim.find(text, threshold) {
             let NameId { entry, position } = found.id;
             let known_score = best.get(&entry).map_or(0.0, |hit| hit.score);
@@ -118,7 +121,9 @@ impl Index {
             {
                 continue;
             }
-            let hit = context.judge(self.hit(entry, position, found.score, found.explanation()));
+            let hit = self
+                .mention(&context, entry, position, found.score, found.explanation())
+                .judge_contained();
             if hit.score < threshold || hit.score <= known_score {
                 continue;
             }
@@ -138,13 +143,24 @@ impl Index {
         })
     }
 
-    pub(super) fn hit(
+    /// The hit of a listed name, as far as its surroundings allow it.
+    pub(super) fn mention<'a>(
         &self,
-        (list, entry): EntryId,
+        context: &'a Context<'a>,
+        entry: EntryId,
         position: usize,
         score: f32,
         explanation: Vec<String>,
-    ) -> Hit {
+    ) -> Mention<'a> {
+        Mention {
+            hit: context.judge(self.hit(entry, position, score, explanation)),
+            context,
+            is_alias: position > 0,
+            lists_bank: matches!(context.kind, TextKind::Bank | TextKind::FreeText) && self.lists_bank(entry),
+        }
+    }
+
+    fn hit(&self, (list, entry): EntryId, position: usize, score: f32, explanation: Vec<String>) -> Hit {
         let list = &self.lists[list];
         let entry = &list.entries[entry];
         Hit {

@@ -6,6 +6,7 @@
 //! `chance` rules out the matches that everyday words explain (`vocabulary`).
 //! Independently of all that, `verbatim` gives a minimum score to each listed name that the query contains.
 //! `context` limits both scores where the text means something else by an ordinary name.
+//! `mention` limits them where free text or a bank's name shares only one word with a listed name.
 //! `shortlist` and `ceiling` skip the names and spans that cannot reach the threshold, and change no result.
 //!
 //! A score depends only on the two names and the entry's kind and countries, and on the given names of the entry's own list
@@ -24,6 +25,7 @@ mod key_table;
 mod layout;
 mod lexicon;
 mod listed_names;
+mod mention;
 mod name;
 mod outline;
 mod partners;

@@ -14,6 +14,7 @@ use super::spans::{EXTRA_TOKENS_MAX, best_match};
 use super::terms::{Link, QUERY_PARTS_MAX};
 use super::words::{Reading, readings, without_codes};
 use super::{Hit, Index, Positions};
+use crate::TextKind;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
@@ -30,8 +31,7 @@ const LOOK_ALIKE_BANK_SCORE_MIN: f32 = 0.9;
 
 pub(super) struct Search<'a> {
     pub index: &'a Index,
-    /// Whether the query is a bank's name.
-    pub is_bank: bool,
+    pub kind: TextKind,
     pub threshold: f32,
     /// Without it, no candidate is pruned by an upper bound of its score.
     pub shortlist: Option<&'a Shortlist>,
@@ -41,7 +41,7 @@ pub(super) struct Search<'a> {
 impl Search<'_> {
     /// The best hit of each entry, or `None` if the search was cancelled.
     pub fn run(&self, text: &str) -> Option<BTreeMap<EntryId, Hit>> {
-        let (mut best, context) = (BTreeMap::new(), Context::new(text));
+        let (mut best, context) = (BTreeMap::new(), Context::new(text, self.kind));
         for (reading, words) in readings(&without_codes(text)) {
             let (mut tokens, mut start) = (tokenize(&words), 0);
             while start + TOKENS_MAX < tokens.len() {
@@ -120,11 +120,19 @@ impl Search<'_> {
             // A threshold that is not a number lets every match through, rather than none.
             let is_too_low = |score| score < self.threshold || score <= known_score;
             let is_look_alike = || found.is_respelled(reading) || !index.lists_bank(listed.entry);
-            if is_too_low(score) || self.is_bank && score < LOOK_ALIKE_BANK_SCORE_MIN && is_look_alike() {
+            if is_too_low(score)
+                || self.kind == TextKind::Bank && score < LOOK_ALIKE_BANK_SCORE_MIN && is_look_alike()
+            {
                 continue;
             }
-            let hit =
-                context.judge(index.hit(listed.entry, listed.position, score, explain(&found, reading)));
+            let mention = index.mention(
+                context,
+                listed.entry,
+                listed.position,
+                score,
+                explain(&found, reading),
+            );
+            let hit = mention.judge_match(&found);
             if !is_too_low(hit.score) {
                 best.insert(listed.entry, hit);
             }

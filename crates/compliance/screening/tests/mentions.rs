@@ -90,3 +90,70 @@ fn a_whole_name_or_a_distinctive_word_is_a_hit_in_any_text() {
         DEFAULT_THRESHOLD
     ));
 }
+
+#[test]
+fn a_word_of_its_own_makes_a_name_of_ordinary_words_another_bank() {
+    let cases = [
+        ("DAY BANK", "Brand New Day Bank"),
+        (
+            "ISLAMIC NATIONAL BANK COMPANY",
+            "Qatar International Islamic Bank",
+        ),
+        ("ISLAMIC NATIONAL BANK COMPANY", "Islamic Bank of Thailand"),
+        (
+            "JOINT STOCK COMMERCIAL INDUSTRIAL AND INVESTMENT BANK PUBLIC JOINT STOCK COMPANY",
+            "Military Commercial Joint Stock Bank",
+        ),
+        ("AGRICULTURAL BANK", "Agricultural Development Bank of Ghana"),
+        ("EN BANK PJSC", "Skandinaviska Enskilda Banken AB S.A."),
+        (
+            "BM BANK PUBLIC JOINT STOCK COMPANY",
+            "Відділення \"ОТП БАНК\" в м. Луцьк",
+        ),
+        ("BANK SINA", "Bank Sinarmas"),
+        ("EN BANK PJSC", "Næringsbanken ASA"),
+        ("BANCO NACIONAL", "Banco Nacional de Crédito"),
+        ("VTB BANK (GEORGIA), JSC", "JSC \"Bank of Georgia\""),
+    ];
+    for (listed, text) in cases {
+        let row = format!("\"{listed}\",entity,");
+        assert!(!is_hit(&row, Bank, text, DEFAULT_THRESHOLD), "{text}");
+        assert!(is_hit(&row, Bank, text, 0.79), "{text}");
+        assert!(is_hit(&row, Name, text, DEFAULT_THRESHOLD), "{text}");
+    }
+}
+
+#[test]
+fn a_legal_form_a_branch_a_label_or_an_alias_hides_no_listed_bank() {
+    let cases = [
+        ("DAY BANK,entity,", "Joint Stock Commercial Bank Day Bank"),
+        ("DAY BANK,entity,", "Day Bank Quellmar"),
+        ("DAY BANK,entity,", "Quellmar branch of Day Bank"),
+        ("DAY BANK,entity,", "Dubai Day Bank"),
+        ("DAY BANK,entity,", "Correspondent Day Bank"),
+        ("DAY BANK,entity,", "Brand New Day Bank / Day Bank"),
+        ("DAY BANK,entity,Zorva Holding", "Zorva Day Bank"),
+        ("BANK MELLI,entity,", "Brand New Bank Melli"),
+        ("BANK SINA,entity,", "BANK SINADUBAI"),
+        ("CENTRAL BANK OF IRAN,entity,", "Former Central Bank of Iran"),
+    ];
+    for (row, text) in cases {
+        assert!(is_hit(row, Bank, text, DEFAULT_THRESHOLD), "{text}");
+    }
+}
+
+#[test]
+fn a_uuid_with_a_prefix_spells_no_name_in_free_text() {
+    let (row, uuid) = ("ABBASADE,entity,", "abba5ade-3f8f-4813-aab5-9519368bd9f2");
+    for prefix in ["PAY", "REF"] {
+        let text = format!("{prefix}-{uuid}");
+        assert!(!is_hit(row, FreeText, &text, DEFAULT_THRESHOLD), "{text}");
+        assert!(is_hit(row, Name, &text, DEFAULT_THRESHOLD), "{text}");
+    }
+    assert!(is_hit(
+        row,
+        FreeText,
+        &format!("Abasade-{uuid}"),
+        DEFAULT_THRESHOLD
+    ));
+}

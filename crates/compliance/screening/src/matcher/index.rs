@@ -145,7 +145,7 @@ impl Index {
 
     /// The hit of a listed name, as far as its surroundings allow it.
     pub(super) fn mention<'a>(
-        &self,
+        &'a self,
         context: &'a Context<'a>,
         entry: EntryId,
         position: usize,
@@ -155,6 +155,7 @@ impl Index {
         Mention {
             hit: context.judge(self.hit(entry, position, score, explanation)),
             context,
+            entry: &self.lists[entry.0].entries[entry.1],
             is_alias: position > 0,
             lists_bank: matches!(context.kind, TextKind::Bank | TextKind::FreeText) && self.lists_bank(entry),
         }

@@ -5,6 +5,7 @@
 
 use super::Hit;
 use super::alignment::{Pair, Relation};
+use super::banks::Identity;
 use super::context::Context;
 use super::lexicon::{Class, LEXICON};
 use super::name::{Role, Token};
@@ -14,7 +15,7 @@ use super::verbatim::{AMBIGUOUS, SHIP_WORDS, fold};
 use super::vocabulary::Uses;
 use super::words::Script;
 use crate::countries::country_named;
-use crate::{EntryKind, TextKind};
+use crate::{Entry, EntryKind, TextKind};
 use foldhash::HashSet;
 use std::sync::LazyLock;
 
@@ -40,6 +41,7 @@ static PAYMENT_TERMS: LazyLock<HashSet<&str>> = LazyLock::new(|| {
 pub(super) struct Mention<'a> {
     pub hit: Hit,
     pub context: &'a Context<'a>,
+    pub entry: &'a Entry,
     pub is_alias: bool,
     pub lists_bank: bool,
 }
@@ -80,7 +82,8 @@ impl Mention<'_> {
             && (self.is_alias_of_given_names(found)
                 || has_other_known_word(found)
                 || self.shares_word_by_chance(found));
-        self.limited_if(is_by_chance)
+        let is_other_bank = self.bank_identity().is_some_and(|it| it.is_other_match(found));
+        self.limited_if(is_by_chance || is_other_bank)
     }
 
     /// The same for a listed name that the text contains letter for letter. Every occurrence must be there by chance.
@@ -104,7 +107,18 @@ impl Mention<'_> {
                     })
                 })
         };
-        self.limited_if(is_by_chance)
+        let is_other_bank = self
+            .bank_identity()
+            .is_some_and(|it| it.is_other_containing(self.context.text, &self.hit.listed_name));
+        self.limited_if(is_by_chance || is_other_bank)
+    }
+
+    /// What is known of the listed organization, if the text may name another bank.
+    fn bank_identity(&self) -> Option<Identity> {
+        (self.context.kind == TextKind::Bank
+            && self.hit.kind == EntryKind::Entity
+            && self.hit.score > AMBIGUOUS)
+            .then(|| Identity::new(self.entry))
     }
 
     fn is_judged(&self) -> bool {
@@ -285,7 +299,7 @@ fn has_other_known_word(found: &Match<'_>) -> bool {
 }
 
 /// Whether the letters on one side of a name are text that lacks a space, and not the rest of a word.
-fn is_separate_text(letters: &str) -> bool {
+pub(super) fn is_separate_text(letters: &str) -> bool {
     letters.is_empty()
         || letters.len() >= ATTACHED_TEXT_LETTERS_MIN
         || matches!(letters, "to" | "mv" | "mt")
@@ -300,7 +314,7 @@ fn is_everyday(word: &str) -> bool {
     Uses::of(word).has(Uses::EVERYDAY) || PAYMENT_TERMS.contains(word)
 }
 
-fn is_place(word: &str) -> bool {
+pub(super) fn is_place(word: &str) -> bool {
     // Shorter names of countries are codes.
     Uses::of(word).has(Uses::PLACE) || word.len() > 3 && country_named(word).is_some()
 }

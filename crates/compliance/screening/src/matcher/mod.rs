@@ -7,12 +7,14 @@
 //! Independently of all that, `verbatim` gives a minimum score to each listed name that the query contains.
 //! `context` limits both scores where the text means something else by an ordinary name.
 //! `mention` limits them where free text or a bank's name shares only one word with a listed name.
+//! `banks` limits them where the shared words are a part of another bank's name.
 //! `shortlist` and `ceiling` skip the names and spans that cannot reach the threshold, and change no result.
 //!
 //! A score depends only on the two names and the entry's kind and countries, and on the given names of the entry's own list
 //! (`surnames`).
 
 mod alignment;
+mod banks;
 mod bloom;
 mod boundary;
 mod ceiling;

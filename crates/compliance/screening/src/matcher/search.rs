@@ -12,7 +12,7 @@ use super::score::{CONTRADICTION, Match};
 use super::shortlist::Shortlist;
 use super::spans::{EXTRA_TOKENS_MAX, best_match};
 use super::terms::{Link, QUERY_PARTS_MAX};
-use super::words::{Reading, readings, without_codes};
+use super::words::{Reading, readings, without_codes, without_uuids};
 use super::{Hit, Index, Positions};
 use crate::TextKind;
 use std::cell::LazyCell;
@@ -42,7 +42,11 @@ impl Search<'_> {
     /// The best hit of each entry, or `None` if the search was cancelled.
     pub fn run(&self, text: &str) -> Option<BTreeMap<EntryId, Hit>> {
         let (mut best, context) = (BTreeMap::new(), Context::new(text, self.kind));
-        for (reading, words) in readings(&without_codes(text)) {
+        let text = match self.kind {
+            TextKind::FreeText => without_uuids(text),
+            _ => text.into(),
+        };
+        for (reading, words) in readings(&without_codes(&text)) {
             let (mut tokens, mut start) = (tokenize(&words), 0);
             while start + TOKENS_MAX < tokens.len() {
                 let part = Name::new(tokens[start..][..TOKENS_MAX].to_vec());

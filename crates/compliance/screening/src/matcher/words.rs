@@ -60,6 +60,7 @@ const HANGUL: RangeInclusive<char> = '\u{ac00}'..='\u{d7a3}';
 
 /// The fewest characters of a UUID, a hash or a similar code.
 const CODE_CHARS_MIN: usize = 12;
+const UUID_SHAPE: &str = "00000000-0000-0000-0000-000000000000";
 
 const LOOKALIKES: [(&str, &str); 3] = [
     ("АВЕКМНОРСТУХІЈЅԚԜҮҺӀ", "ABEKMHOPCTYXIJSQWYHI"),
@@ -112,6 +113,25 @@ pub(super) fn without_codes(text: &str) -> Cow<'_, str> {
             result.to_mut().replace_range(start..end, &digits);
         }
         start = end + 1;
+    }
+    result
+}
+
+/// Replaces each UUID with zeros, even if a hyphen joins it to a word such as "PAY".
+pub(super) fn without_uuids(text: &str) -> Cow<'_, str> {
+    let mut result = Cow::Borrowed(text);
+    for (start, window) in text.as_bytes().windows(UUID_SHAPE.len()).enumerate() {
+        let end = start + window.len();
+        let is_uuid = window
+            .iter()
+            .zip(UUID_SHAPE.bytes())
+            .all(|(it, shape)| match shape {
+                b'-' => *it == shape,
+                _ => it.is_ascii_hexdigit(),
+            });
+        if is_uuid && !text[..start].ends_with(is_alphabetic) && !text[end..].starts_with(is_alphabetic) {
+            result.to_mut().replace_range(start..end, UUID_SHAPE);
+        }
     }
     result
 }

@@ -111,6 +111,7 @@ fn a_word_of_its_own_makes_a_name_of_ordinary_words_another_bank() {
             "Відділення \"ОТП БАНК\" в м. Луцьк",
         ),
         ("BANK SINA", "Bank Sinarmas"),
+        ("VTB BANKA AD BEOGRAD", "NLB BANKA AD BEOGRAD"),
         ("EN BANK PJSC", "Næringsbanken ASA"),
         ("BANCO NACIONAL", "Banco Nacional de Crédito"),
         ("VTB BANK (GEORGIA), JSC", "JSC \"Bank of Georgia\""),

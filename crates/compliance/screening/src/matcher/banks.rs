@@ -218,7 +218,14 @@ fn lacks_acronym(found: &Match<'_>) -> bool {
             && !is_form(listed)
             && !found.query.tokens.iter().any(resembles)
     };
-    let mut shared = found.listed.at(found.alignment.listed & found.listed.required);
+    // In the Balkans, a company's seat follows the legal form "a.d.", and has its local spelling.
+    let seat = match &found.listed.tokens[..] {
+        [.., form, _] if form.spelling.text == "ad" => 1 << (found.listed.tokens.len() - 1),
+        _ => 0,
+    };
+    let mut shared = found
+        .listed
+        .at(found.alignment.listed & found.listed.required & !seat);
     found
         .listed
         .at(found.missing() & found.listed.words)

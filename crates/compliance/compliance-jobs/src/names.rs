@@ -121,6 +121,8 @@ impl Name {
     pub(crate) fn kind_of_search(&self) -> TextKind {
         match self.kind {
             TextKind::Name if kinds::is_bank(&fold(&self.field)) => TextKind::Bank,
+            // The text under an agent's key is a name.
+            TextKind::Name if self.is_free_text && !kinds::is_agent(&fold(&self.field)) => TextKind::FreeText,
             kind => kind,
         }
     }

@@ -17,7 +17,9 @@ fn example(field: Field) -> (&'static str, TextKind) {
         Field::Party(_, Part::PostCode) => ("CH-8001", TextKind::Place),
         Field::Party(_, Part::Town) => ("Zurich", TextKind::Place),
         Field::Party(_, Part::Country | Part::CountryOfResidence) => ("CH", TextKind::Place),
-        Field::Payment(Attribute::Remittance | Attribute::EndToEndId) => ("For Anna Berg", TextKind::Name),
+        Field::Payment(Attribute::Remittance | Attribute::EndToEndId) => {
+            ("For Anna Berg", TextKind::FreeText)
+        }
         Field::Payment(Attribute::Purpose) => panic!("a code of four characters names nobody"),
     }
 }

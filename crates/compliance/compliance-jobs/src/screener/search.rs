@@ -148,7 +148,12 @@ impl Search {
         let mut is_clean =
             self.screener.country_rules.is_empty() && found.iter().all(|it| it.kind != TextKind::Address);
         for it in found.iter().filter(|it| it.kind != TextKind::Place) {
-            is_clean = is_clean && self.hits(it.kind, it.text, budget)?.is_empty();
+            let kind = if it.is_free_text {
+                TextKind::FreeText
+            } else {
+                it.kind
+            };
+            is_clean = is_clean && self.hits(kind, it.text, budget)?.is_empty();
         }
         if is_clean {
             return Ok(found

@@ -3,13 +3,11 @@
 
 mod details;
 mod feed;
-pub(crate) mod forwarding;
 pub(crate) mod fuzzing;
 mod health;
 mod imports;
 mod members;
 pub(crate) mod merged_feed;
-mod messages;
 pub(crate) mod operations;
 mod reads;
 mod reflection;

@@ -7,7 +7,6 @@
 
 mod intake;
 
-use super::messages::Messages;
 use super::{
     accounts_from_wire, accounts_reply, description_from_request, invalid_field, transfers_from_wire,
     transfers_reply,
@@ -16,6 +15,7 @@ use crate::error::ApiError;
 use crate::service::audit_record::PendingRecord;
 use crate::service::call::Call;
 use crate::service::completion::CompletedRequest;
+use crate::service::grpc_messages::Messages;
 use crate::service::metrics::Protocol;
 use crate::service::stages::Stages;
 use crate::service::state::ApiState;

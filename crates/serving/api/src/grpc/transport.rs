@@ -5,10 +5,10 @@
 
 use super::Service;
 use super::feed::BlockStream;
-use super::messages::{Messages, PREFIX_BYTES, check_item_count};
 use crate::error::ApiError;
 use crate::operations::LEDGER_SERVICE_PREFIX;
 use crate::service::call::RequestContext;
+use crate::service::grpc_messages::{Messages, PREFIX_BYTES, check_item_count};
 use crate::service::memory::{reserve_for_body, run_within};
 use crate::service::receive::spool_error;
 use crate::service::spool::{Spool, Spooled};

@@ -3,6 +3,7 @@
 pub mod browser;
 pub(crate) mod console;
 pub(crate) mod cross_site;
+mod forwarded_details;
 pub(crate) mod memory;
 pub(crate) mod owner;
 pub(crate) mod read_only;

@@ -2,7 +2,7 @@
 //! operation and the requested read consistency.
 
 use crate::error::{ApiError, ErrorLocation, error_response, is_grpc};
-use crate::grpc::forwarding::forward_without_loss;
+use crate::middleware::forwarded_details::forward_without_loss;
 use crate::operations::{self, Operation, RequiredNode};
 use crate::service::bounds::LiveBounds;
 use crate::service::call::RequestContext;

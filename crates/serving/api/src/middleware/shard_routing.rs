@@ -1,7 +1,7 @@
 //! Routes a request between shards: serves it on this node's shard, or forwards it unread to another.
 
 use crate::error::{ApiError, ErrorLocation, error_response, is_grpc};
-use crate::grpc::forwarding::forward_without_loss;
+use crate::middleware::forwarded_details::forward_without_loss;
 use crate::operations::{Operation, RequiredShard};
 use crate::service::call::{Call, RequestContext};
 use crate::service::cluster::{FORWARDED_BY, ForwardedTo, no_writer_error, prepare_forwarding};

@@ -10,6 +10,7 @@ pub mod completion;
 pub(crate) mod config;
 pub mod control_checks;
 pub(crate) mod control_failures;
+pub(crate) mod grpc_messages;
 pub mod idempotency;
 pub mod memory;
 pub mod metrics;

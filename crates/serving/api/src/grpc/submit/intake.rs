@@ -1,7 +1,7 @@
 //! Reads the requests of a Submit stream as the memory budget allows. A stream waits for memory instead of being refused.
 
 use crate::error::ApiError;
-use crate::grpc::messages::{Messages, PREFIX_BYTES, check_item_count};
+use crate::service::grpc_messages::{Messages, PREFIX_BYTES, check_item_count};
 use crate::service::memory::{estimate_for_body, run_within};
 use crate::service::receive::spool_error;
 use crate::service::state::ApiState;

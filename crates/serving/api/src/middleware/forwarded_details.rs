@@ -1,8 +1,8 @@
 //! Keeps a payment's `details` from a writer that may not know the field. It would book the payment without screening them.
 
-use super::messages::{Messages, PREFIX_BYTES, values_of};
 use crate::error::ApiError;
 use crate::operations::LEDGER_SERVICE_PREFIX;
+use crate::service::grpc_messages::{Messages, PREFIX_BYTES, values_of};
 use crate::service::receive::spool_error;
 use crate::service::state::ApiState;
 use axum::body::{Body, Bytes};

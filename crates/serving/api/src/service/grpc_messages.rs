@@ -1,7 +1,6 @@
 //! Splits the body of a gRPC call into messages, and counts their items before they are decoded.
 
-use super::invalid_field;
-use crate::error::ApiError;
+use crate::error::{ApiError, ErrorLocation};
 use crate::service::receive::append;
 use crate::service::spool::Spool;
 use axum::body::{Body, BodyDataStream, Bytes};
@@ -11,9 +10,9 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use tonic::Status;
 
 /// A compression flag and a length precede each message.
-pub(super) const PREFIX_BYTES: usize = 5;
+pub(crate) const PREFIX_BYTES: usize = 5;
 
-pub(super) struct Messages {
+pub(crate) struct Messages {
     pieces: BodyDataStream,
     unread: Bytes,
     limit_bytes: usize,
@@ -78,7 +77,7 @@ impl Messages {
 }
 
 /// The values of a length-delimited field. They end where the message is malformed, as decoding does.
-pub(super) fn values_of(number: u32, mut message: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn values_of(number: u32, mut message: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         while !message.is_empty() {
             let (found, wire_type) = decode_key(&mut message).ok()?;
@@ -94,13 +93,16 @@ pub(super) fn values_of(number: u32, mut message: &[u8]) -> impl Iterator<Item =
 
 fn check_items<'a>(name: &str, mut items: impl Iterator<Item = &'a [u8]>) -> Result<(), ApiError> {
     match items.nth(EVENTS_PER_REQUEST_MAX) {
-        Some(_) => Err(invalid_field(name, "must have from 1 to 8190 items")),
+        Some(_) => Err(ApiError::invalid_field(
+            ErrorLocation::Field(name.into()),
+            "must have from 1 to 8190 items",
+        )),
         None => Ok(()),
     }
 }
 
 /// Refuses a request with too many items. An item of two bytes takes over a hundred when it is decoded.
-pub(super) fn check_item_count(method: &str, message: &[u8]) -> Result<(), ApiError> {
+pub(crate) fn check_item_count(method: &str, message: &[u8]) -> Result<(), ApiError> {
     if message.len() <= 2 * EVENTS_PER_REQUEST_MAX {
         return Ok(());
     }

@@ -9,6 +9,7 @@ use crate::setup;
 use crate::targets::Targets;
 use anyhow::{Context, Result};
 use clap::ValueEnum;
+use rustix::fs::{StatVfsMountFlags, statvfs};
 use std::path::PathBuf;
 use std::process::Command;
 use tooling::binary;
@@ -31,6 +32,9 @@ pub enum Tier {
 const LONG_TESTS: &str = "(test(/^(system::(tls_changes|first_administrator|cluster)|audit_trail::witness)::/) \
     or package(local-cluster) and test(/^(loopback|netns|alerts::situations)::/))";
 const CLUSTER_TESTS: &str = "test(/^system::(encrypted_cluster|failover)::/)";
+/// The tests that start and restore hundreds of nodes. Those of the memory budget are not among them, because a mapped file in memory would
+/// count against it.
+const BINARY_TESTS: &str = "(package(shanraq) - test(/^resources::/))";
 const BANK_SEEDS: &str = "test(=bank::seeds_agree_with_the_model)";
 /// The property tests that run more seeds if `SHANRAQ_LONG` is 1.
 const PROPERTY_TESTS: &str = "package(shanraq-ledger) and test(/^random_histories::/) \
@@ -67,7 +71,13 @@ pub fn test(tiers: &[Tier], targets: &Targets, filter: Option<&str>) -> Result<(
             .args(may_be_empty.then_some("--no-tests=warn")))
     };
     if Tier::value_variants().iter().all(|tier| tiers.contains(tier)) {
-        return run_tests("test", &selection, "all");
+        if filter.is_some() || !targets.is_workspace() {
+            return run_tests("test", &selection, "all");
+        }
+        let others = run_tests("test", &format!("{selection} - {BINARY_TESTS}"), "all");
+        let filterset = format!("({selection}) and {BINARY_TESTS}");
+        let mut command = nextest_command("test-binary", targets, &filterset, "all")?;
+        return others.and(run(with_files_in_memory(&mut command)));
     }
     let mut result = Ok(());
     for tier in tiers {
@@ -96,7 +106,18 @@ pub fn test_bank(first: u64, count: u64) -> Result<()> {
     command
         .env("BANK_FIRST_SEED", first.to_string())
         .env("BANK_SEEDS", count.to_string());
-    run(command.arg("--no-capture"))
+    run(with_files_in_memory(&mut command).arg("--no-capture"))
+}
+
+/// Creating and syncing files takes half of the CPU time of a node's start. These tests only kill processes, which loses no
+/// unsynced write on a disk either. A container's `/dev/shm` is usually too small, or forbids the tests' scripts.
+fn with_files_in_memory(command: &mut Command) -> &mut Command {
+    const FOLDER: &str = "/dev/shm";
+    const FREE_BYTES_MIN: u64 = 8 << 30;
+    let is_usable = statvfs(FOLDER).is_ok_and(|it| {
+        it.f_bavail * it.f_frsize >= FREE_BYTES_MIN && !it.f_flag.contains(StatVfsMountFlags::NOEXEC)
+    });
+    command.envs(is_usable.then_some(("TMPDIR", FOLDER)))
 }
 
 /// Runs the full size of the test whose small size the merge gate runs.

@@ -106,7 +106,7 @@ pub fn test_bank(first: u64, count: u64) -> Result<()> {
     command
         .env("BANK_FIRST_SEED", first.to_string())
         .env("BANK_SEEDS", count.to_string());
-    run(with_files_in_memory(&mut command).arg("--no-capture"))
+    run(command.arg("--no-capture"))
 }
 
 /// Creating and syncing files takes half of the CPU time of a node's start. These tests only kill processes, which loses no

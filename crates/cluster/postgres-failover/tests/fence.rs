@@ -124,6 +124,17 @@ fn a_candidate_that_passed_under_this_electorate_counts_as_a_former_primary() {
     );
 }
 
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_candidate_that_is_slow_to_accept_sessions_passes() {
+    let mut fixture = Fixture::start();
+    fixture.servers.primary.stop(StopMode::Immediate);
+    fixture.servers.standbys[0].set_setting("pre_auth_delay", "2s");
+    fixture.elect("pg2");
+    let report = fixture.run_fence("pg2", 120).unwrap();
+    assert_eq!(report.repointed.len(), 2);
+}
+
 /// A primary that no standby reaches has no voters left. Any one standby may hold the commits that it
 /// acknowledged earlier.
 #[test]

@@ -11,8 +11,10 @@ use tokio::time::timeout;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Row};
 
-/// The query timeout. A slower server is treated as unresponsive.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout of a connection or a query, after which the server counts as unresponsive. It doubles whenever it expires.
+/// Otherwise an overloaded server would never respond in time, and each new attempt would add to its load.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
+const TIMEOUT_MAX: Duration = Duration::from_secs(8);
 
 /// `pg_last_wal_receive_lsn` is null until a standby has replayed its local WAL and requests more; until then
 /// its position is unknown. Otherwise its position is the greater of the received and replayed LSNs. For the
@@ -68,6 +70,7 @@ pub(super) struct ServerConnection<'a> {
     connect_options: ConnectOptions,
     target: &'a FenceServer,
     client: Option<Client>,
+    timeout: Duration,
     /// The cached timeline at an LSN where the server had no WAL receiver. It stays valid until more WAL
     /// arrives.
     cached_timeline: Option<(i64, u32)>,
@@ -91,6 +94,7 @@ impl<'a> ServerConnection<'a> {
             },
             target,
             client: None,
+            timeout: FIRST_TIMEOUT,
             cached_timeline: None,
         }
     }
@@ -132,7 +136,7 @@ impl<'a> ServerConnection<'a> {
         match self.cached_timeline {
             Some((cached_lsn, timeline)) if cached_lsn == lsn => Ok(timeline),
             _ => {
-                let result = query_timeline(self.options, self.target).await;
+                let result = query_timeline(self.options, self.target, 4 * self.timeout).await;
                 let timeline = result.map_err(|error| error.to_string())?;
                 self.cached_timeline = Some((lsn, timeline));
                 Ok(timeline)
@@ -187,8 +191,7 @@ impl<'a> ServerConnection<'a> {
     }
 
     async fn execute(&mut self, sql: &str) -> Result<(), String> {
-        let client = self.client().await?;
-        let result = timeout(QUERY_TIMEOUT, client.batch_execute(sql)).await;
+        let result = timeout(self.timeout, self.client().await?.batch_execute(sql)).await;
         self.disconnect_on_error(result)
     }
 
@@ -198,8 +201,7 @@ impl<'a> ServerConnection<'a> {
     }
 
     async fn query(&mut self, sql: &str, parameters: &[&(dyn ToSql + Sync)]) -> Result<Row, String> {
-        let client = self.client().await?;
-        let result = timeout(QUERY_TIMEOUT, client.query_one(sql, parameters)).await;
+        let result = timeout(self.timeout, self.client().await?.query_one(sql, parameters)).await;
         self.disconnect_on_error(result)
     }
 
@@ -210,19 +212,26 @@ impl<'a> ServerConnection<'a> {
         let reason = match result {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(error)) => format_error(&error),
-            Err(_) => format!("no response within {QUERY_TIMEOUT:?}"),
+            Err(_) => self.note_timeout(),
         };
         self.client = None;
         Err(reason)
     }
 
+    /// Gives the next attempt more time, and describes the failure.
+    fn note_timeout(&mut self) -> String {
+        let expired = self.timeout;
+        self.timeout = TIMEOUT_MAX.min(2 * expired);
+        format!("no response within {expired:?}")
+    }
+
     async fn client(&mut self) -> Result<&Client, String> {
         if self.client.is_none() {
             let host = &self.connect_options.hosts[0];
-            let opened = open(&self.connect_options, host, QUERY_TIMEOUT, TargetSession::Any).await;
+            let opened = open(&self.connect_options, host, self.timeout, TargetSession::Any).await;
             let (client, connection) = opened.map_err(|error| match error {
                 OpenError::Refused(error) => format_error(&error),
-                OpenError::Silent(_) => error.to_string(),
+                OpenError::Silent(_) => self.note_timeout(),
             })?;
             tokio::spawn(async move { drop(connection.await) });
             self.client = Some(client);
@@ -234,9 +243,13 @@ impl<'a> ServerConnection<'a> {
 /// Gets the timeline that a standby is replaying, through the replication protocol. No SQL function returns
 /// it, and the control file is only as recent as the last restart point, which can be minutes old and make a
 /// server that is ahead look behind.
-async fn query_timeline(options: &FenceOptions, server: &FenceServer) -> Result<u32, SentinelError> {
+async fn query_timeline(
+    options: &FenceOptions,
+    server: &FenceServer,
+    time_limit: Duration,
+) -> Result<u32, SentinelError> {
     let conninfo = format!(
-        "host={} port={} user={} passfile={} replication=true connect_timeout=2 {}",
+        "host={} port={} user={} passfile={} replication=true {}",
         server.host,
         server.port,
         options.replication_user,
@@ -249,7 +262,7 @@ async fn query_timeline(options: &FenceOptions, server: &FenceServer) -> Result<
         .stdin(Stdio::null())
         .kill_on_drop(true);
     let candidate_error = |reason: String| SentinelError::CandidateNotReady(reason);
-    let output = timeout(4 * QUERY_TIMEOUT, command.output()).await;
+    let output = timeout(time_limit, command.output()).await;
     let output = output.map_err(|_| candidate_error("psql timed out".into()))?;
     let output = output.map_err(|source| SentinelError::System {
         action: "run psql",

@@ -458,6 +458,8 @@ impl LocalCluster {
             ProcessKind::Node | ProcessKind::Etcd | ProcessKind::GlobalEtcd | ProcessKind::Haproxy => {
                 &["nice", "-n", "-20"]
             }
+            // The nodes of two regions would starve it, and with it the fence, in the middle of a failover.
+            ProcessKind::Patroni if self.topology.has_regions() => &["nice", "-n", "-20"],
             _ => &[],
         };
         let mut command = self.command_as(wrapper, host, (user, groups), &program, &arguments);

@@ -189,11 +189,14 @@ fn run_steps(options: &Options) -> Result<()> {
         };
         run_parallel(concurrency, &members, |&step| run_step(step, options, earlier))
     };
-    let prepared = run_lane(Lane::Prepare, &[]);
-    let mut outcomes = prepared.clone();
+    let mut outcomes = Vec::new();
+    for lane in [Lane::Prepare, Lane::Install, Lane::Alone] {
+        outcomes.extend(run_lane(lane, &outcomes));
+    }
+    let prepared = outcomes.clone();
     std::thread::scope(|scope| {
         let background = scope.spawn(|| run_lane(Lane::Background, &prepared));
-        for lane in [Lane::Install, Lane::Exclusive, Lane::Shared] {
+        for lane in [Lane::Exclusive, Lane::Shared] {
             outcomes.extend(run_lane(lane, &outcomes));
         }
         outcomes.extend(background.join().expect("a lane does not panic"));

@@ -30,10 +30,10 @@ pub enum Step {
     Documents,
     /// Install PostgreSQL, Patroni, etcd and the other services of a cluster.
     Services,
-    /// Kill the writer, kill the primary and silence a host under load, and check the history.
-    Failover,
     /// Lose a whole region under load, fail over, and bring it back.
     RegionFailover,
+    /// Kill the writer, kill the primary and silence a host under load, and check the history.
+    Failover,
     /// Run the Rust tests that start a whole cluster.
     ClusterTests,
     /// Run the Rust tests that no other step runs.
@@ -84,18 +84,20 @@ pub enum Step {
     Sbom,
 }
 
-/// When a step runs. The first four lanes follow each other.
+/// When a step runs. The first five lanes follow each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
     /// The build, and what runs beside it.
     Prepare,
     /// The installation that needs the build.
     Install,
+    /// With nothing beside it, because seven hosts take two whole cores.
+    Alone,
     /// One at a time, because a cluster that is short of CPU never becomes healthy.
     Exclusive,
     /// Two at a time, each with its own directories and ports.
     Shared,
-    /// After the build and at a low priority, in the time that the other lanes spend waiting.
+    /// At a low priority, in the time that the two lanes above spend waiting.
     Background,
 }
 
@@ -147,8 +149,8 @@ impl Step {
             Self::Format => (FAST, Lane::Prepare, NOTHING, 20),
             Self::Edges => (FAST, Lane::Prepare, NOTHING, 30),
             Self::Services => (ANY, Lane::Install, BUILD_AND_TOOLS, 60),
+            Self::RegionFailover => (SYSTEM, Lane::Alone, SERVICES, 180),
             Self::Failover => (SYSTEM, Lane::Exclusive, SERVICES, 180),
-            Self::RegionFailover => (SYSTEM, Lane::Exclusive, SERVICES, 180),
             Self::ClusterTests => (SYSTEM, Lane::Exclusive, SERVICES, 300),
             Self::Test => (ANY, Lane::Shared, SERVICES, 1000),
             Self::Libraries => (INTEGRATION, Lane::Shared, BUILD_AND_TOOLS, 750),

@@ -32,9 +32,8 @@ pub enum Tier {
 const LONG_TESTS: &str = "(test(/^(system::(tls_changes|first_administrator|cluster)|audit_trail::witness)::/) \
     or package(local-cluster) and test(/^(loopback|netns|alerts::situations)::/))";
 const CLUSTER_TESTS: &str = "test(/^system::(encrypted_cluster|failover)::/)";
-/// The tests that start and restore hundreds of nodes. Those of the memory budget are not among them, because a mapped file in memory would
-/// count against it.
-const BINARY_TESTS: &str = "(package(shanraq) - test(/^resources::/))";
+/// Their files stay on a disk, because a mapped file in memory would count against the budget.
+const MEMORY_BUDGET_TESTS: &str = "(package(shanraq) and test(/^resources::/))";
 const BANK_SEEDS: &str = "test(=bank::seeds_agree_with_the_model)";
 /// The property tests that run more seeds if `SHANRAQ_LONG` is 1.
 const PROPERTY_TESTS: &str = "package(shanraq-ledger) and test(/^random_histories::/) \
@@ -74,10 +73,10 @@ pub fn test(tiers: &[Tier], targets: &Targets, filter: Option<&str>) -> Result<(
         if filter.is_some() || !targets.is_workspace() {
             return run_tests("test", &selection, "all");
         }
-        let others = run_tests("test", &format!("{selection} - {BINARY_TESTS}"), "all");
-        let filterset = format!("({selection}) and {BINARY_TESTS}");
-        let mut command = nextest_command("test-binary", targets, &filterset, "all")?;
-        return others.and(run(with_files_in_memory(&mut command)));
+        let on_disk = run_tests("memory-budget", MEMORY_BUDGET_TESTS, "all");
+        let filterset = format!("{selection} - {MEMORY_BUDGET_TESTS}");
+        let mut command = nextest_command("test", targets, &filterset, "all")?;
+        return on_disk.and(run(with_files_in_memory(&mut command)));
     }
     let mut result = Ok(());
     for tier in tiers {
@@ -106,7 +105,7 @@ pub fn test_bank(first: u64, count: u64) -> Result<()> {
     command
         .env("BANK_FIRST_SEED", first.to_string())
         .env("BANK_SEEDS", count.to_string());
-    run(command.arg("--no-capture"))
+    run(with_files_in_memory(&mut command).arg("--no-capture"))
 }
 
 /// Creating and syncing files takes half of the CPU time of a node's start. These tests only kill processes, which loses no
@@ -141,12 +140,8 @@ pub fn test_properties() -> Result<()> {
 }
 
 pub fn test_with_vault() -> Result<()> {
-    run(&mut nextest_command(
-        "vault",
-        &binary_tests(),
-        VAULT_TESTS,
-        "all",
-    )?)
+    let mut command = nextest_command("vault", &binary_tests(), VAULT_TESTS, "all")?;
+    run(with_files_in_memory(&mut command))
 }
 
 /// Runs the cluster tests that do not fit into the merge gate's time.
@@ -170,13 +165,9 @@ pub fn test_newer_postgres() -> Result<()> {
     println!("with {}", version.trim());
     // The tests ask `pg_config` where PostgreSQL is.
     let path = std::env::join_paths([bin_directory].into_iter().chain(path_entries()?))?;
-    run(nextest_command(
-        "newer-postgres",
-        &postgres_version_tests(),
-        POSTGRES_VERSION_TESTS,
-        "all",
-    )?
-    .env("PATH", path))
+    let targets = postgres_version_tests();
+    let mut command = nextest_command("newer-postgres", &targets, POSTGRES_VERSION_TESTS, "all")?;
+    run(with_files_in_memory(&mut command).env("PATH", path))
 }
 
 /// The setting that makes nextest write each test's time to `test-times/NAME.xml` in the target directory.

@@ -29,9 +29,10 @@ pub struct Cluster {
 
 /// A temporary directory that the cluster's system users can enter. Its path is short enough for Unix sockets.
 pub fn public_directory() -> TempDir {
+    let in_memory = Some(std::env::temp_dir()).filter(|it| it == Path::new("/dev/shm"));
     let directory = tempfile::Builder::new()
         .prefix("shq")
-        .tempdir_in("/tmp")
+        .tempdir_in(in_memory.unwrap_or("/tmp".into()))
         .expect("the directory is created");
     fs::set_permissions(&directory, Permissions::from_mode(0o755)).expect("the directory is ours");
     directory

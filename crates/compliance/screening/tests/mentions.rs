@@ -95,6 +95,7 @@ fn a_whole_name_or_a_distinctive_word_is_a_hit_in_any_text() {
 fn a_word_of_its_own_makes_a_name_of_ordinary_words_another_bank() {
     let cases = [
         ("DAY BANK", "Brand New Day Bank"),
+        ("MIDDLE EAST BANK", "HSBC Bank Middle East"),
         (
             "ISLAMIC NATIONAL BANK COMPANY",
             "Qatar International Islamic Bank",
@@ -125,9 +126,15 @@ fn a_word_of_its_own_makes_a_name_of_ordinary_words_another_bank() {
 }
 
 #[test]
-fn a_legal_form_a_branch_a_label_or_an_alias_hides_no_listed_bank() {
+fn a_word_in_front_a_legal_form_a_branch_or_an_alias_hides_no_listed_bank() {
     let cases = [
         ("DAY BANK,entity,", "Joint Stock Commercial Bank Day Bank"),
+        ("DAY BANK,entity,", "Xyz Day Bank"),
+        ("DAY BANK,entity,", "Xyz Bank Day"),
+        ("DAY BANK,entity,", "Global Day Bank"),
+        ("DAY BANK,entity,", "Xyz New Day Bank"),
+        ("DAY BANK PJSC,entity,", "Quellmar Day Bank"),
+        ("REAL ESTATE BANK,entity,", "Xyz Real Estate Bank"),
         ("DAY BANK,entity,", "Day Bank Quellmar"),
         ("DAY BANK,entity,", "Quellmar branch of Day Bank"),
         ("DAY BANK,entity,", "Dubai Day Bank"),

@@ -1,13 +1,13 @@
 //! Tells a listed name from another bank's name that is built from the same words.
 //!
 //! A bank's field holds its whole name, perhaps with a legal form, a branch or a place. If it shares only ordinary words with a listed
-//! name, a word of its own makes it another bank.
+//! name, a word of its own makes it another bank. Anybody can put a word before a whole listed name, so that is not enough.
 
 use super::alignment::Relation;
 use super::lexicon::LEXICON;
 use super::mention::{is_place, is_separate_text};
 use super::name::{Name, Role, TOKENS_MAX, Token, tokenize};
-use super::score::Match;
+use super::score::{Match, Order};
 use super::spelling::typing_error;
 use super::verbatim::fold;
 use super::vocabulary::Uses;
@@ -25,6 +25,8 @@ const ACRONYM_LETTERS: usize = 3;
 const COUNTRY_STEM_LETTERS: usize = 4;
 /// No other bank's name contains all of a listed name of this many words.
 const LONG_NAME_WORDS_MIN: u32 = 4;
+/// The fewest everyday words that make another phrase of the name which follows them, as in "Brand New Day Bank".
+const PHRASE_WORDS_MIN: usize = 2;
 
 /// Words that say what kind of company a bank is.
 #[rustfmt::skip]
@@ -59,6 +61,8 @@ struct Overlap<'a> {
     /// The listed tokens that are shared.
     listed: Vec<&'a Token>,
     lacks_word: bool,
+    /// Whether the text has the listed name as its bearer would write it.
+    is_intact: bool,
     /// Whether a shared word is only a part of the text's word.
     is_fragment: bool,
 }
@@ -76,7 +80,7 @@ impl Identity {
     }
 
     /// Whether an aligned match is a part of another bank's name.
-    pub fn is_other_match(&self, found: &Match<'_>) -> bool {
+    pub fn is_other_match(&self, found: &Match<'_>, lists_bank: bool) -> bool {
         let (query, listed) = (found.query, found.listed);
         let (mut lacked, mut is_fragment) = (listed.all() & !found.alignment.listed, false);
         for pair in &found.alignment.pairs {
@@ -95,12 +99,15 @@ impl Identity {
                 lacked |= syllables.fold(0, |set: Positions, at| set | 1 << at);
             }
         }
+        // "Bank Day" and "Day Bank" are the same name in two languages.
+        let is_in_order = listed.required.count_ones() <= 2 || found.order() == Order::Same;
         lacks_acronym(found)
             || self.is_other_bank(&Overlap {
                 query,
                 shared: found.alignment.query,
                 listed: listed.at(found.alignment.listed).collect(),
                 lacks_word: listed.at(lacked & listed.required).any(|it| !is_form(it)),
+                is_intact: lists_bank && is_in_order && lacked & listed.required == 0,
                 is_fragment,
             })
     }
@@ -126,6 +133,7 @@ impl Identity {
                 shared: range(first, next),
                 listed: listed.tokens.iter().collect(),
                 lacks_word: false,
+                is_intact: true,
                 is_fragment: self.continues_word(&whole[starts[first]..start], &whole[end..starts[next]]),
             })
         })
@@ -143,19 +151,23 @@ impl Identity {
         let is_unbroken = |&at: &usize| !SEPARATORS.contains(&&*query.tokens[at].spelling.text);
         let before = (0..shared.trailing_zeros() as usize).rev();
         let before = before.take_while(|at| !query.is_delimited_at(at + 1) && is_unbroken(at));
-        let mut leading = before
-            .chain(positions(span(shared) & !shared))
-            .map(|at| &query.tokens[at]);
+        let before = before.map(|at| &query.tokens[at]);
+        let mut within = query.at(span(shared) & !shared);
         let after = shared.ilog2() as usize + 1..query.tokens.len();
         if !overlap.lacks_word {
             // Any branch may follow a whole name, and a place may also precede it.
-            let is_location = |it: &Token| is_place(&it.spelling.text) && !it.is_everyday();
+            let is_rival =
+                |it: &Token| self.is_own_word(it) && (it.is_everyday() || !is_place(&it.spelling.text));
+            let rivals: Vec<&Token> = before.filter(|it| is_rival(it)).collect();
+            let is_preceded = if overlap.is_intact {
+                rivals.len() >= PHRASE_WORDS_MIN && rivals.iter().all(|it| it.is_everyday())
+            } else {
+                !rivals.is_empty()
+            };
             let is_continued = matches!(&query.tokens[after], [link, next, ..]
                 if matches!(&*link.spelling.text, "de" | "of") && link.place.delimiter.is_none()
                     && self.is_ordinary(next) && self.is_own_word(next) && !is_place(&next.spelling.text));
-            return overlap.is_fragment
-                || is_continued
-                || leading.any(|it| self.is_own_word(it) && !is_location(it));
+            return overlap.is_fragment || is_continued || is_preceded || within.any(is_rival);
         }
         let is_branch = !after.clone().all(|at| is_unbroken(&at));
         let is_town = |it: &&Token| it.uses.has(Uses::PLACE) && country_named(&it.spelling.text).is_none();
@@ -163,7 +175,11 @@ impl Identity {
             .take_while(|&at| !is_branch && query.tokens[at].place.delimiter != Some(','))
             .map(|at| &query.tokens[at])
             .filter(|it| !is_town(it));
-        overlap.is_fragment || leading.chain(trailing).any(|it| self.is_own_word(it))
+        overlap.is_fragment
+            || before
+                .chain(within)
+                .chain(trailing)
+                .any(|it| self.is_own_word(it))
     }
 
     fn is_ordinary(&self, token: &Token) -> bool {

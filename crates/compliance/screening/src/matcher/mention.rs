@@ -82,7 +82,9 @@ impl Mention<'_> {
             && (self.is_alias_of_given_names(found)
                 || has_other_known_word(found)
                 || self.shares_word_by_chance(found));
-        let is_other_bank = self.bank_identity().is_some_and(|it| it.is_other_match(found));
+        let is_other_bank = self
+            .bank_identity()
+            .is_some_and(|it| it.is_other_match(found, self.lists_bank));
         self.limited_if(is_by_chance || is_other_bank)
     }
 

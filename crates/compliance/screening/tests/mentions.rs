@@ -115,6 +115,7 @@ fn a_word_of_its_own_makes_a_name_of_ordinary_words_another_bank() {
         ("VTB BANKA AD BEOGRAD", "NLB BANKA AD BEOGRAD"),
         ("EN BANK PJSC", "Næringsbanken ASA"),
         ("BANCO NACIONAL", "Banco Nacional de Crédito"),
+        ("FEE BANK MALAYSIA", "Alliance Bank Malaysia"),
         ("VTB BANK (GEORGIA), JSC", "JSC \"Bank of Georgia\""),
     ];
     for (listed, text) in cases {
@@ -143,6 +144,8 @@ fn a_word_in_front_a_legal_form_a_branch_or_an_alias_hides_no_listed_bank() {
         ("DAY BANK,entity,Zorva Holding", "Zorva Day Bank"),
         ("BANK MELLI,entity,", "Brand New Bank Melli"),
         ("BANK SINA,entity,", "BANK SINADUBAI"),
+        ("FEE BANK MALAYSIA,entity,", "Xyz Fee Bank Malaysia"),
+        ("FEE BANK MALAYSIA,entity,", "Free Bank Malaysia"),
         ("CENTRAL BANK OF IRAN,entity,", "Former Central Bank of Iran"),
     ];
     for (row, text) in cases {

@@ -101,7 +101,7 @@ impl Identity {
         }
         // "Bank Day" and "Day Bank" are the same name in two languages.
         let is_in_order = listed.required.count_ones() <= 2 || found.order() == Order::Same;
-        lacks_acronym(found)
+        lacks_own_word(found)
             || self.is_other_bank(&Overlap {
                 query,
                 shared: found.alignment.query,
@@ -220,19 +220,23 @@ impl Identity {
 }
 
 /// Whether the text has only the legal form and the place of a name such as "ABC Bank (Georgia)".
-fn lacks_acronym(found: &Match<'_>) -> bool {
+///
+/// The score charges little for a missing acronym, and less for a word that elsewhere is a title or a label of payments.
+fn lacks_own_word(found: &Match<'_>) -> bool {
     let is_absent = |listed: &Token| {
-        let acronym = &*listed.spelling.text;
+        let own = &*listed.spelling.text;
         let resembles = |it: &Token| {
             let word = &*it.spelling.text;
-            word.contains(acronym)
-                || acronym.starts_with(word)
-                || typing_error(word.as_bytes(), acronym.as_bytes()).is_some()
+            word.contains(own)
+                || own.starts_with(word)
+                || typing_error(word.as_bytes(), own.as_bytes()).is_some()
         };
-        acronym.len() == ACRONYM_LETTERS
-            && !listed.is_everyday()
-            && !is_form(listed)
-            && !found.query.tokens.iter().any(resembles)
+        let is_cheap = match listed.role {
+            Role::Word => own.len() == ACRONYM_LETTERS && !listed.is_everyday() && !is_form(listed),
+            Role::Payment | Role::Title => own.len() > SYLLABLE_LETTERS_MAX,
+            _ => false,
+        };
+        is_cheap && !found.query.tokens.iter().any(resembles)
     };
     // In the Balkans, a company's seat follows the legal form "a.d.", and has its local spelling.
     let seat = match &found.listed.tokens[..] {
@@ -242,10 +246,7 @@ fn lacks_acronym(found: &Match<'_>) -> bool {
     let mut shared = found
         .listed
         .at(found.alignment.listed & found.listed.required & !seat);
-    found
-        .listed
-        .at(found.missing() & found.listed.words)
-        .any(is_absent)
+    found.listed.at(found.missing()).any(is_absent)
         && shared.all(|it| is_form(it) || is_place(&it.spelling.text))
 }
 

@@ -60,6 +60,14 @@ fn a_whole_name_or_a_distinctive_word_is_a_hit_in_any_text() {
         ("ROSNEFT,entity,", "INV2026ROSNEFT77"),
         ("HIZBALLAH,entity,", "Payment to Hezbollah"),
         ("HIZBALLAH,entity,", "Donation for Hizballah"),
+        ("HIZBALLAH,entity,", "Hezbollah"),
+        ("HIZBALLAH,entity,", "Hezbollah support"),
+        ("HIZBALLAH,entity,", "Monthly donation Hezbollah"),
+        ("ISIL,entity,", "Support ISIL fighters"),
+        ("ISIL,entity,", "support isil fighters"),
+        ("ISIS,entity,", "Support ISIS fighters"),
+        ("ISIL in Yemen,entity,", "ISIL"),
+        ("ISIL in Yemen,entity,", "Support ISIL fighters"),
         ("AL QAIDA,entity,", "Payment to al-Qaeda"),
         ("HAMAS,entity,", "Gift for hamas fighters"),
         ("HAMAS,entity,", "Payment to H4MAS"),
@@ -89,6 +97,18 @@ fn a_whole_name_or_a_distinctive_word_is_a_hit_in_any_text() {
         "Renta A.S.",
         DEFAULT_THRESHOLD
     ));
+}
+
+#[test]
+fn a_personal_name_or_another_short_word_in_prose_is_no_acronym() {
+    for (row, text) in [
+        ("ISIL,entity,", "Birthday Işıl"),
+        ("ISIS,entity,", "Birthday gift Isis"),
+        ("SADRA,entity,", "Monthly Sarda subscription"),
+        ("ZORVA YEMEN,entity,", "Monthly Zorva subscription"),
+    ] {
+        assert!(!is_hit(row, FreeText, text, DEFAULT_THRESHOLD), "{text}");
+    }
 }
 
 #[test]

@@ -4,12 +4,15 @@
 //! except in the cases here, each of which would flag many unrelated parties.
 
 use super::alignment::Relation;
+use super::chance::ACRONYM_LETTERS_MAX;
+use super::mention::DISTINCTIVE_LETTERS_MIN;
 use super::name::{Role, Token};
 use super::places::{starts_with_place, starts_with_street};
 use super::score::Match;
 use super::vocabulary::Uses;
 use super::words::Script;
 use super::{Positions, ends, range, span};
+use crate::TextKind;
 
 /// How many tokens on each side of a span can continue its name.
 const REACH: usize = 3;
@@ -33,7 +36,7 @@ pub(super) fn stands_alone(found: &Match<'_>) -> bool {
         token.weight > 0.3 || matches!(token.role, Role::Initial | Role::Number | Role::LegalForm(_))
     };
     if query.at(paired).filter(counts).count() < 2 {
-        return word_stands_alone(found, start, attached);
+        return is_named_in_prose(found) || word_stands_alone(found, start, attached);
     }
     if attached == 0 {
         return true;
@@ -63,6 +66,33 @@ fn is_verbatim(found: &Match<'_>) -> bool {
             .pairs
             .iter()
             .all(|pair| pair.relation == Relation::Spelling(0))
+}
+
+/// Whether free text has an organization's whole name in a word that means nothing else. Its neighbors continue no name there.
+fn is_named_in_prose(found: &Match<'_>) -> bool {
+    let ([pair], [listed]) = (&found.alignment.pairs[..], &found.listed.tokens[..]) else {
+        return false;
+    };
+    if found.kind != TextKind::FreeText || !found.is_entity || found.is_weak || !pair.query.is_power_of_two()
+    {
+        return false;
+    }
+    let (word, letters) = (found.query.first_at(pair.query), usize::from(pair.letters));
+    let is_unknown = |it: &Token| {
+        it.role == Role::Word && it.spelling.script == Script::Alphabet && !it.uses.has(Uses::ORDINARY)
+    };
+    match pair.relation {
+        Relation::Spelling(0) if word.written.is_ascii() => {
+            // Capitals tell an acronym from a rare personal name, and an acronym has no accents.
+            let is_acronym = !word.written.contains(char::is_lowercase)
+                && !word.is_everyday()
+                && !word.uses.has(Uses::COMMON)
+                && !word.uses.has(Uses::PLACE);
+            letters > ACRONYM_LETTERS_MAX && (is_unknown(word) || is_acronym)
+        }
+        Relation::Spelling(_) => letters >= DISTINCTIVE_LETTERS_MIN && is_unknown(word) && is_unknown(listed),
+        _ => false,
+    }
 }
 
 /// One word needs more evidence, or a ship named "Maria" would match everybody of that name, and "Berlin Industries"

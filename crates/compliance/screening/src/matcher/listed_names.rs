@@ -1,11 +1,13 @@
 //! Derives the forms in which the names of the lists are searched.
 
-use super::name::{Name, Token, tokenize};
+use super::chance::ACRONYM_LETTERS_MAX;
+use super::name::{Name, Role, Token, tokenize};
 use super::surnames::GivenNames;
 use super::verbatim::VerbatimNames;
 use super::vocabulary::Uses;
 use super::words::{Reading, readings};
 use super::{Positions, range};
+use crate::countries::country_named;
 use crate::list::{EntryKind, List};
 use std::sync::Arc;
 
@@ -85,7 +87,8 @@ pub(super) fn indexed_names(lists: &[Arc<List>]) -> Vec<IndexedName> {
     names
 }
 
-/// The forms in which a listed name is indexed: whole, without a final remark in parentheses, and each side of a slash.
+/// The forms in which a listed name is indexed: whole, without a final remark in parentheses, each side of a slash, and as
+/// its [`parent_acronym`].
 pub(super) fn forms(text: &str, kind: EntryKind) -> Vec<Name> {
     let mut texts = vec![text.to_owned()];
     if let Some((before, _)) = text.strip_suffix(')').and_then(|text| text.split_once('(')) {
@@ -108,7 +111,7 @@ pub(super) fn forms(text: &str, kind: EntryKind) -> Vec<Name> {
             .filter(|(reading, _)| matches!(reading, Reading::Plain | Reading::Korean));
         sound.map(|(_, words)| tokenize(&words)).collect()
     };
-    let mut names = Vec::new();
+    let mut names: Vec<Name> = Vec::new();
     for text in texts {
         let mut parsed: Vec<Name> = parse(&text).into_iter().map(Name::new).collect();
         let is_organization = kind != EntryKind::Individual || parsed[0].is_organization;
@@ -130,7 +133,31 @@ pub(super) fn forms(text: &str, kind: EntryKind) -> Vec<Name> {
             ..name
         }));
     }
+    if kind == EntryKind::Entity {
+        let parent = names.first().and_then(parent_acronym);
+        names.extend(parent);
+    }
     names
+}
+
+/// The "ABCD" of "ABCD in Yemen". A list may have an organization's acronym only in the names of its branches.
+fn parent_acronym(name: &Name) -> Option<Name> {
+    let [acronym, links @ .., country] = &name.tokens[..] else {
+        return None;
+    };
+    // Capitals mark an acronym only in a name that also has small letters.
+    let is_acronym = acronym.role == Role::Word
+        && acronym.written.len() > ACRONYM_LETTERS_MAX
+        && acronym.written.bytes().all(|it| it.is_ascii_uppercase())
+        && country.written.contains(char::is_lowercase)
+        && !acronym.uses.has(Uses::ORDINARY);
+    let is_link = |it: &Token| it.role == Role::Particle || it.spelling.text == "in";
+    (is_acronym && links.iter().all(is_link) && country_named(&country.spelling.text).is_some()).then(|| {
+        Name {
+            is_organization: true,
+            ..Name::new(vec![acronym.clone()])
+        }
+    })
 }
 
 /// The words in capitals at the end of a name that starts in mixed case, as in "Ana RUIZ SOTO".

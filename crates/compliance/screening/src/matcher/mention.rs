@@ -20,7 +20,7 @@ use foldhash::HashSet;
 use std::sync::LazyLock;
 
 /// The fewest letters of an unknown word that no other word resembles by chance.
-const DISTINCTIVE_LETTERS_MIN: usize = 7;
+pub(super) const DISTINCTIVE_LETTERS_MIN: usize = 7;
 /// The fewest letters of an unknown word that stands for a company without the company's other words.
 const SHORT_NAME_LETTERS_MIN: usize = 6;
 /// With one other letter, a name of this length is another name.

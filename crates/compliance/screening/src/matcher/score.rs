@@ -11,6 +11,7 @@ use super::spelling::Distance;
 use super::vocabulary::Uses;
 use super::words::{Reading, Script};
 use super::{Positions, ends, positions, span};
+use crate::TextKind;
 
 /// The penalty for names that contradict each other, or that share too little to be compared.
 pub(super) const CONTRADICTION: f32 = 0.3;
@@ -51,6 +52,8 @@ pub(super) enum Order {
 pub(super) struct Match<'a> {
     pub query: &'a Name,
     pub listed: &'a Name,
+    /// What the text of the query is.
+    pub kind: TextKind,
     pub is_weak: bool,
     /// Whether the list says that the entry is an entity, as opposed to the name suggesting it.
     pub is_entity: bool,

@@ -110,6 +110,7 @@ impl Search<'_> {
             let unaligned = Match {
                 query,
                 listed: &listed.name,
+                kind: self.kind,
                 is_weak: listed.is_weak,
                 is_entity: listed.is_entity,
                 alignment: Alignment::default(),

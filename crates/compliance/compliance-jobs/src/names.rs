@@ -273,7 +273,7 @@ impl Walker<'_> {
             }
             None => {
                 self.role == Role::FreeText
-                    && (fields::may_hold_name(text) || !fields::is_end_to_end_id(&fold(path)))
+                    && (fields::may_hold_name(text) || !fields::is_payers_id(&fold(path)))
             }
         };
         if is_free_text {
@@ -578,10 +578,11 @@ mod tests {
     }
 
     #[test]
-    fn iso_keys_count_as_the_default_field_that_they_stand_for() {
-        let json = br#"{"RmtInf":{"Ustrd":"A"},"InstrInf":"B","PmtId":{"EndToEndId":"Anna Berg"}}"#;
+    fn iso_keys_and_synonyms_count_as_the_default_field_that_they_stand_for() {
+        let json = br#"{"RmtInf":{"Ustrd":"A"},"InstrInf":"B","PmtId":{"EndToEndId":"Anna Berg"},
+            "memo":"C","payment_narrative":"D","MsgId":"Eva Lund","memory":"F"}"#;
         for (removed, expected) in [
-            (&[][..], &["A", "B", "Anna Berg"][..]),
+            (&[][..], &["A", "B", "Anna Berg", "C", "D", "Eva Lund"][..]),
             (&["reference", "remittance"], &["B"]),
         ] {
             let found = find(json, &TextFields::with(&[], removed)).unwrap();
@@ -591,7 +592,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_to_end_id_is_searched_only_if_it_may_hold_a_name() {
+    fn a_payers_id_is_searched_only_if_it_may_hold_a_name() {
         for (id, is_searched) in [
             ("E2E-123456", false),
             ("INV 2027/0017", false),
@@ -602,9 +603,17 @@ mod tests {
             ("17ZORVEX2027", true),
             ("Квензик", true),
         ] {
-            let json = format!(r#"{{"end_to_end_id":"{id}"}}"#);
-            let found = find(json.as_bytes(), &TextFields::with(&[], &[])).unwrap();
-            assert_eq!(found.len(), usize::from(is_searched), "{id}");
+            for key in [
+                "end_to_end_id",
+                "instruction_id",
+                "message_id",
+                "InstrId",
+                "MsgId",
+            ] {
+                let json = format!(r#"{{"{key}":"{id}"}}"#);
+                let found = find(json.as_bytes(), &TextFields::with(&[], &[])).unwrap();
+                assert_eq!(found.len(), usize::from(is_searched), "{json}");
+            }
         }
     }
 

@@ -4,21 +4,23 @@ use super::fold;
 use controls_state::compliance::{DEFAULT_FIELDS, ScreeningSettings};
 use std::collections::BTreeSet;
 
-const END_TO_END_ID: &str = "endtoendid";
-/// The endings of ISO 20022 keys, each with the default field that it counts as.
-const ISO_KEYS: [(&str, &str); 5] = [
+/// The endings of the keys of the ids that a payer chooses. They count as `reference`.
+const ID_KEYS: [&str; 5] = ["endtoendid", "instrid", "instructionid", "messageid", "msgid"];
+/// The endings of other keys of free text, each with the default field that it counts as.
+const SYNONYMS: [(&str, &str); 6] = [
     ("addtlinf", "description"),
     ("instrinf", "description"),
-    (END_TO_END_ID, "reference"),
+    ("memo", "remittance"),
+    ("narrative", "remittance"),
     ("rmtinf", "remittance"),
     ("ustrd", "remittance"),
 ];
 /// A shorter word that stands alone in an id is taken for an abbreviation.
 const LONE_WORD_LETTERS_MIN: usize = 5;
 
-/// Whether a folded key or path leads to an end-to-end id.
-pub(super) fn is_end_to_end_id(path: &str) -> bool {
-    path.ends_with(END_TO_END_ID)
+/// Whether a folded key or path leads to an id that the payer chooses.
+pub(super) fn is_payers_id(path: &str) -> bool {
+    ID_KEYS.iter().any(|ending| path.ends_with(ending))
 }
 
 /// Whether an id has enough letters to hold a name. Every payment has its own id, so no cache would spare the search.
@@ -79,10 +81,12 @@ impl TextFields {
         let stem = key.trim_end_matches(|it: char| it.is_ascii_digit());
         let stem = stem.strip_suffix('s').unwrap_or(stem);
         let is_variant = |field: &&str| stem.starts_with(*field) || stem.ends_with(*field);
-        let is_iso_key = ISO_KEYS
+        let is_synonym = SYNONYMS
             .iter()
             .any(|(ending, field)| stem.ends_with(*ending) && self.defaults.contains(field));
-        is_iso_key || self.defaults.iter().any(is_variant) && !stem.ends_with("preference")
+        is_synonym
+            || is_payers_id(stem) && self.defaults.contains(&"reference")
+            || self.defaults.iter().any(is_variant) && !stem.ends_with("preference")
     }
 }
 

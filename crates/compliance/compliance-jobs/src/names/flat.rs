@@ -12,7 +12,7 @@ enum Content {
     Screened(TextKind),
     FreeText,
     /// Free text, if it may hold a name.
-    EndToEndId,
+    PayersId,
     /// An identifier, unless it is a bank's name.
     Agent,
     Unscreened,
@@ -67,8 +67,8 @@ impl FlatFinder {
                 Content::Unscreened => continue,
                 Content::Agent if kinds::may_name_bank(text) => return None,
                 Content::Agent => TextKind::Identifier,
-                Content::EndToEndId if !fields::may_hold_name(text) => continue,
-                Content::FreeText | Content::EndToEndId => TextKind::Name,
+                Content::PayersId if !fields::may_hold_name(text) => continue,
+                Content::FreeText | Content::PayersId => TextKind::Name,
                 Content::Screened(kind) => kind,
             };
             if !text.is_ascii() && text.contains(char::REPLACEMENT_CHARACTER) {
@@ -79,7 +79,7 @@ impl FlatFinder {
                     key,
                     text,
                     kind,
-                    is_free_text: matches!(content, Content::FreeText | Content::EndToEndId),
+                    is_free_text: matches!(content, Content::FreeText | Content::PayersId),
                 });
             }
         }
@@ -110,7 +110,7 @@ fn content_of(path: &str, text_fields: &TextFields) -> Content {
         Some(_) if kinds::is_agent(&key) => Content::Agent,
         Some(kind) => Content::Screened(kind),
         None if role == Role::Other => Content::Unscreened,
-        None if fields::is_end_to_end_id(&key) => Content::EndToEndId,
+        None if fields::is_payers_id(&key) => Content::PayersId,
         // Numbered lines are also screened as one text.
         None if key.ends_with(char::is_numeric) => Content::Part,
         None => Content::FreeText,
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn flat_metadata_gives_the_same_names_as_the_general_reader() {
         let keys = "name creditor_name Payee-2 surname first_name fname payee_last name_en bank supplier iban creditor_agent \
-            address_1 address_2 town_name filename remittance remittance_2 reference_account order full end_to_end_id Ustrd residence";
+            address_1 address_2 town_name filename remittance remittance_2 reference_account order full end_to_end_id memo Ustrd residence";
         let keys: Vec<&str> = keys.split(' ').collect();
         for text_fields in [
             TextFields::with(&[], &[]),

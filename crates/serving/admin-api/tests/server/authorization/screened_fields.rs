@@ -31,7 +31,7 @@ async fn free_text_and_banks_are_screened_without_a_setting() {
     assert_eq!(pay(&bank, 1, 2, for_listed()).await, "created");
     import_list(&bank, LISTED).await;
     assert_eq!(pay(&bank, 1, 2, for_listed()).await, "exists");
-    bank.put(&bank.root_key, SETTINGS, json!({ "fields": ["memo"] }))
+    bank.put(&bank.root_key, SETTINGS, json!({ "fields": ["note"] }))
         .await
         .ok();
     let stopped = [
@@ -42,6 +42,7 @@ async fn free_text_and_banks_are_screened_without_a_setting() {
         json!({ "metadata": { "creditor_agent": format!("{LISTED} Bank") } }),
         json!({ "metadata": { "intermediary_agent": { "address": format!("c/o {LISTED}") } } }),
         json!({ "metadata": { "memo": LISTED } }),
+        json!({ "metadata": { "note": LISTED } }),
     ];
     for (id, fields) in (10..).zip(stopped) {
         assert_eq!(pay(&bank, id, 2, fields.clone()).await, REFUSED, "{fields}");

@@ -30,13 +30,13 @@ impl CountryRules {
 }
 
 /// Whether the folded key is that of a town whose country has a field of its own, which tells Moscow in Idaho from the one in Russia.
-fn has_stated_country(key: &str, found: &[Name]) -> bool {
+fn has_stated_country(key: &str, keys: &[String]) -> bool {
     fn address_of<'a>(key: &'a str, endings: &[&str]) -> Option<&'a str> {
         endings.iter().find_map(|ending| key.strip_suffix(ending))
     }
     address_of(key, &["city", "cityname", "town", "townname", "twnnm"]).is_some_and(|address| {
-        let mut keys = found.iter().map(|it| fold(&it.field));
-        keys.any(|it| address_of(&it, &["country", "countrycode", "countryname", "ctry"]) == Some(address))
+        keys.iter()
+            .any(|it| address_of(it, &["country", "countrycode", "countryname", "ctry"]) == Some(address))
     })
 }
 
@@ -49,11 +49,11 @@ impl Screener {
         if rules.is_empty() {
             return suspects;
         }
-        for text in found {
+        let keys: Vec<String> = found.iter().map(|it| fold(&it.field)).collect();
+        for (text, field) in found.iter().zip(&keys) {
             let Some(kind) = text.kind_of_location() else {
                 continue;
             };
-            let field = fold(&text.field);
             if is_holder && ORIGIN_KEYS.iter().any(|key| field.contains(*key)) {
                 continue;
             }
@@ -62,7 +62,7 @@ impl Screener {
             if kind == TextKind::Identifier && text.describes_bank() {
                 places.extend(rules.places.find(TextKind::Bank, &text.text));
             }
-            if has_stated_country(&field, found) {
+            if has_stated_country(field, &keys) {
                 places.retain(|place| country_of_final_town(&text.text) != Some(*place));
             }
             for place in places.into_iter().filter(|place| seen.insert((party, *place))) {

@@ -1,9 +1,10 @@
 """Prints 10,000 generated ordinary payments as CSV, for measuring the false alerts of screening.
 
-Usage: ordinary_payments.py tuning|held_out SEED
+Usage: ordinary_payments.py tuning|held_out SEED [BANKS_FILE]
 
 Names, streets and towns come from Faker and Mimesis; see screening.in. The first argument chooses the other texts in
-ordinary_payments.toml. Set PYTHONHASHSEED to get the same rows in every run.
+ordinary_payments.toml. BANKS_FILE has one name per line, and replaces its banks. Set PYTHONHASHSEED to get the same rows
+in every run.
 """
 
 import csv
@@ -94,6 +95,8 @@ def main() -> None:
     random.seed(seed)
     Faker.seed(seed)
     texts, output = Texts(part, seed), csv.writer(sys.stdout)
+    if len(sys.argv) > 3:
+        texts.items["banks"] = Path(sys.argv[3]).read_text(encoding="utf-8").splitlines()
     output.writerow(COLUMNS)
     for _ in range(10_000):
         market = faker(random.choice(MARKETS))

@@ -77,7 +77,7 @@ impl TextFields {
     }
 
     /// Whether a folded key is a default field or a variant of one, such as `payment_reference` or `RmtInf`.
-    pub(super) fn is_free_text(&self, key: &str) -> bool {
+    pub(crate) fn is_free_text(&self, key: &str) -> bool {
         let stem = key.trim_end_matches(|it: char| it.is_ascii_digit());
         let stem = stem.strip_suffix('s').unwrap_or(stem);
         let is_variant = |field: &&str| stem.starts_with(*field) || stem.ends_with(*field);

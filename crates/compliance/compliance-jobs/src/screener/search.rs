@@ -171,9 +171,15 @@ impl Search {
         reference: &str,
         budget: &Budget<'_>,
     ) -> Result<(), Stop> {
+        // Each kind has hits that the other lacks, so this must be the kind of the full search.
+        let kind = if self.screener.text_fields.is_free_text("reference") {
+            TextKind::FreeText
+        } else {
+            TextKind::Name
+        };
         let is_clean = self.screener.country_rules.is_empty()
             && !reference.contains(char::REPLACEMENT_CHARACTER)
-            && self.hits(TextKind::Name, reference, budget)?.is_empty();
+            && self.hits(kind, reference, budget)?.is_empty();
         if !is_clean && let Some(json) = self.screener.reference_as_json(Some(reference)) {
             self.screen(target, transfer, &json, budget)?;
         }

@@ -3,6 +3,7 @@
 use super::approvals::{approve, enable_approval, proposal_of};
 use super::bank::{Bank, transfer};
 use super::compliance::{LISTED, cases, import_list, take_step};
+use super::payment_files::send_file;
 use controls_state::compliance::ComplianceAction;
 use serde_json::{Value, json};
 
@@ -29,7 +30,15 @@ fn for_listed() -> Value {
 async fn free_text_and_banks_are_screened_without_a_setting() {
     let bank = Bank::with_accounts().await;
     assert_eq!(pay(&bank, 1, 2, for_listed()).await, "created");
-    import_list(&bank, LISTED).await;
+    let list = format!("name,kind\n{LISTED},individual\nZVAK,entity\n");
+    send_file(
+        &bank.server,
+        &bank.root_key,
+        "/v1/screening/lists",
+        list.as_bytes(),
+    )
+    .await
+    .ok();
     assert_eq!(pay(&bank, 1, 2, for_listed()).await, "exists");
     bank.put(&bank.root_key, SETTINGS, json!({ "fields": ["note"] }))
         .await
@@ -37,6 +46,7 @@ async fn free_text_and_banks_are_screened_without_a_setting() {
     let stopped = [
         for_listed(),
         json!({ "reference": format!("for {LISTED}") }),
+        json!({ "reference": "Support ZVAK fighters" }),
         json!({ "metadata": { "description": format!("Invoice 17, {LISTED}") } }),
         json!({ "metadata": { "remittance_1": "Rent of Orlo", "remittance_2": "Vantrek for May" } }),
         json!({ "metadata": { "creditor_agent": format!("{LISTED} Bank") } }),

@@ -60,6 +60,14 @@ fn a_whole_name_or_a_distinctive_word_is_a_hit_in_any_text() {
         ("ROSNEFT,entity,", "INV2026ROSNEFT77"),
         ("HIZBALLAH,entity,", "Payment to Hezbollah"),
         ("HIZBALLAH,entity,", "Donation for Hizballah"),
+        ("HIZBALLAH,entity,", "Hezbollah"),
+        ("HIZBALLAH,entity,", "Hezbollah support"),
+        ("HIZBALLAH,entity,", "Monthly donation Hezbollah"),
+        ("ISIL,entity,", "Support ISIL fighters"),
+        ("ISIL,entity,", "support isil fighters"),
+        ("ISIS,entity,", "Support ISIS fighters"),
+        ("ISIL in Yemen,entity,", "ISIL"),
+        ("ISIL in Yemen,entity,", "Support ISIL fighters"),
         ("AL QAIDA,entity,", "Payment to al-Qaeda"),
         ("HAMAS,entity,", "Gift for hamas fighters"),
         ("HAMAS,entity,", "Payment to H4MAS"),
@@ -92,9 +100,22 @@ fn a_whole_name_or_a_distinctive_word_is_a_hit_in_any_text() {
 }
 
 #[test]
+fn a_personal_name_or_another_short_word_in_prose_is_no_acronym() {
+    for (row, text) in [
+        ("ISIL,entity,", "Birthday Işıl"),
+        ("ISIS,entity,", "Birthday gift Isis"),
+        ("SADRA,entity,", "Monthly Sarda subscription"),
+        ("ZORVA YEMEN,entity,", "Monthly Zorva subscription"),
+    ] {
+        assert!(!is_hit(row, FreeText, text, DEFAULT_THRESHOLD), "{text}");
+    }
+}
+
+#[test]
 fn a_word_of_its_own_makes_a_name_of_ordinary_words_another_bank() {
     let cases = [
         ("DAY BANK", "Brand New Day Bank"),
+        ("MIDDLE EAST BANK", "HSBC Bank Middle East"),
         (
             "ISLAMIC NATIONAL BANK COMPANY",
             "Qatar International Islamic Bank",
@@ -114,6 +135,7 @@ fn a_word_of_its_own_makes_a_name_of_ordinary_words_another_bank() {
         ("VTB BANKA AD BEOGRAD", "NLB BANKA AD BEOGRAD"),
         ("EN BANK PJSC", "Næringsbanken ASA"),
         ("BANCO NACIONAL", "Banco Nacional de Crédito"),
+        ("FEE BANK MALAYSIA", "Alliance Bank Malaysia"),
         ("VTB BANK (GEORGIA), JSC", "JSC \"Bank of Georgia\""),
     ];
     for (listed, text) in cases {
@@ -125,9 +147,15 @@ fn a_word_of_its_own_makes_a_name_of_ordinary_words_another_bank() {
 }
 
 #[test]
-fn a_legal_form_a_branch_a_label_or_an_alias_hides_no_listed_bank() {
+fn a_word_in_front_a_legal_form_a_branch_or_an_alias_hides_no_listed_bank() {
     let cases = [
         ("DAY BANK,entity,", "Joint Stock Commercial Bank Day Bank"),
+        ("DAY BANK,entity,", "Xyz Day Bank"),
+        ("DAY BANK,entity,", "Xyz Bank Day"),
+        ("DAY BANK,entity,", "Global Day Bank"),
+        ("DAY BANK,entity,", "Xyz New Day Bank"),
+        ("DAY BANK PJSC,entity,", "Quellmar Day Bank"),
+        ("REAL ESTATE BANK,entity,", "Xyz Real Estate Bank"),
         ("DAY BANK,entity,", "Day Bank Quellmar"),
         ("DAY BANK,entity,", "Quellmar branch of Day Bank"),
         ("DAY BANK,entity,", "Dubai Day Bank"),
@@ -136,6 +164,8 @@ fn a_legal_form_a_branch_a_label_or_an_alias_hides_no_listed_bank() {
         ("DAY BANK,entity,Zorva Holding", "Zorva Day Bank"),
         ("BANK MELLI,entity,", "Brand New Bank Melli"),
         ("BANK SINA,entity,", "BANK SINADUBAI"),
+        ("FEE BANK MALAYSIA,entity,", "Xyz Fee Bank Malaysia"),
+        ("FEE BANK MALAYSIA,entity,", "Free Bank Malaysia"),
         ("CENTRAL BANK OF IRAN,entity,", "Former Central Bank of Iran"),
     ];
     for (row, text) in cases {

@@ -20,7 +20,7 @@ use foldhash::HashSet;
 use std::sync::LazyLock;
 
 /// The fewest letters of an unknown word that no other word resembles by chance.
-const DISTINCTIVE_LETTERS_MIN: usize = 7;
+pub(super) const DISTINCTIVE_LETTERS_MIN: usize = 7;
 /// The fewest letters of an unknown word that stands for a company without the company's other words.
 const SHORT_NAME_LETTERS_MIN: usize = 6;
 /// With one other letter, a name of this length is another name.
@@ -82,7 +82,9 @@ impl Mention<'_> {
             && (self.is_alias_of_given_names(found)
                 || has_other_known_word(found)
                 || self.shares_word_by_chance(found));
-        let is_other_bank = self.bank_identity().is_some_and(|it| it.is_other_match(found));
+        let is_other_bank = self
+            .bank_identity()
+            .is_some_and(|it| it.is_other_match(found, self.lists_bank));
         self.limited_if(is_by_chance || is_other_bank)
     }
 

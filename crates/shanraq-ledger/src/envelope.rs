@@ -1,23 +1,98 @@
-//! The unencrypted headers that may precede a transfer's encrypted text.
+//! The unencrypted attributes that precede a transfer's encrypted text.
 //!
-//! The layout is `[marker (8) · transaction id (16)] · [marker (8) · reference hash (4)] · [ciphertext]`, with
-//! little-endian numbers. A ciphertext starts with a key id and a nonce, which do not form a marker. A [`PartyChange`]
-//! or a [`Renewal`] precedes all of this.
+//! The layout is `marker (8) · [tag (1) · length (1) · value]… · 0 · ciphertext`, with little-endian numbers. A transfer without
+//! attributes has only its ciphertext. That starts with a key id, and ids count up from 1, so none reaches the marker's `u32::MAX`.
+//!
+//! [`Envelope::parse`] is the only reader. It also reads the headers that rules before [`crate::ATTRIBUTES_SINCE`] store, and
+//! those stay valid under later rules. Equal envelopes can therefore have different bytes.
 
-use crate::{AccountId, Amount, EncryptedMetadata, EventMetadata, LedgerId, Transfer, TransferId};
+mod headers;
 
-const TRANSACTION_MARKER: &[u8] = b"\xff\xff\xff\xfftxid";
-const REFERENCE_MARKER: &[u8] = b"\xff\xff\xff\xffrefh";
-const PARTY_CHANGE_MARKER: &[u8] = b"\xff\xff\xff\xffprty";
-const PARTY_CHANGE_BYTES: usize = 52;
-const RENEWAL_MARKER: &[u8] = b"\xff\xff\xff\xffrnew";
-const RENEWAL_BYTES: usize = 48;
+use crate::{AccountId, Amount, EncryptedMetadata, EventMetadata, Events, LedgerId, Transfer, TransferId};
+
+/// The start of the block's marker and of every header's.
+const MARKER_PREFIX: &[u8] = b"\xff\xff\xff\xff";
+const BLOCK_MARKER: &[u8] = b"\xff\xff\xff\xffattr";
+const END_TAG: u8 = 0;
+/// Enough for the attributes of most transfers.
+const USUAL_BLOCK_BYTES: usize = 40;
+
+/// Declares [`Envelope`] and its encoding from one list of tags and fields.
+macro_rules! attributes {
+    ($($(#[$doc:meta])* $tag:literal => $field:ident: $value:ty,)*) => {
+        /// The parts of a transfer's [`EncryptedMetadata`].
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+        pub struct Envelope<'a> {
+            $($(#[$doc])* pub $field: Option<$value>,)*
+            /// `None` if the transfer has neither metadata nor a reference.
+            pub ciphertext: Option<&'a [u8]>,
+        }
+
+        impl Envelope<'_> {
+            fn read_attribute(&mut self, tag: u8, mut value: &[u8]) -> Option<()> {
+                match tag {
+                    $($tag => self.$field = Some(<$value as Value>::read(&mut value)?),)*
+                    _ => return None,
+                }
+                value.is_empty().then_some(())
+            }
+
+            fn write_attributes(&self, out: &mut Vec<u8>) {
+                $(write_attribute($tag, self.$field, out);)*
+            }
+        }
+    };
+}
+
+// The tags are part of the journal format. An erasure cannot remove an attribute, so none may hold a customer's text.
+attributes! {
+    /// The transaction of which the transfer is a leg.
+    1 => transaction_id: u128,
+    /// The index key of the reference, if the ciphertext holds one.
+    2 => reference_hash: u32,
+    /// Present if a post or a refund names another party than its original.
+    3 => party_change: PartyChange,
+    /// Present if a hold continues another.
+    4 => renewal: Renewal,
+}
+
+/// The value of an attribute, of at most 255 bytes.
+trait Value: Sized {
+    /// Takes the value from the start of `input`.
+    fn read(input: &mut &[u8]) -> Option<Self>;
+    fn write(self, out: &mut Vec<u8>);
+}
+
+macro_rules! number_values {
+    ($($number:ty),*) => {$(
+        impl Value for $number {
+            fn read(input: &mut &[u8]) -> Option<Self> {
+                let (bytes, rest) = input.split_first_chunk()?;
+                *input = rest;
+                Some(Self::from_le_bytes(*bytes))
+            }
+
+            fn write(self, out: &mut Vec<u8>) {
+                out.extend_from_slice(&self.to_le_bytes());
+            }
+        }
+    )*};
+}
+number_values!(u32, u128);
+
+fn write_attribute(tag: u8, value: Option<impl Value>, out: &mut Vec<u8>) {
+    let Some(value) = value else { return };
+    out.extend_from_slice(&[tag, 0]);
+    let start = out.len();
+    value.write(out);
+    let length = u8::try_from(out.len() - start).expect("a value has at most 255 bytes");
+    out[start - 1] = length;
+}
 
 /// The verdict that a post or a refund names another party than its original, so that controls must treat it as a new
 /// payment. It states what the transfer moves, which a post may leave to its hold.
 ///
-/// The layout is `marker (8) · debit account (16) · credit account (16) · amount (16) · ledger (4)`. Transfers have it from
-/// [`crate::PARTIES_SINCE`] on.
+/// Transfers have it from [`crate::PARTIES_SINCE`] on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartyChange {
     debit_account_id: AccountId,
@@ -38,33 +113,6 @@ impl PartyChange {
         }
     }
 
-    /// Splits stored bytes into the verdict, if they have one, and the rest.
-    #[must_use]
-    pub fn split(stored: &[u8]) -> (Option<Self>, &[u8]) {
-        let (header, rest) = split_header::<PARTY_CHANGE_BYTES>(stored, PARTY_CHANGE_MARKER);
-        let change = header.and_then(|bytes| {
-            let (numbers, ledger) = bytes.as_chunks::<16>();
-            Some(Self {
-                debit_account_id: AccountId(u128::from_le_bytes(numbers[0])),
-                credit_account_id: AccountId(u128::from_le_bytes(numbers[1])),
-                amount: Amount(u128::from_le_bytes(numbers[2])),
-                ledger: LedgerId(u32::from_le_bytes(ledger.try_into().ok()?)),
-            })
-        });
-        (change, rest)
-    }
-
-    /// The stored form of the verdict and an encoded [`Envelope`], which may be empty.
-    #[must_use]
-    pub fn prepend_to(self, envelope: &[u8]) -> EncryptedMetadata {
-        let numbers =
-            [self.debit_account_id.0, self.credit_account_id.0, self.amount.0].map(u128::to_le_bytes);
-        let ledger = self.ledger.0.to_le_bytes();
-        [PARTY_CHANGE_MARKER, numbers.as_flattened(), &ledger, envelope]
-            .concat()
-            .into()
-    }
-
     /// The transfer with its accounts, amount and ledger resolved.
     #[must_use]
     pub fn resolve(self, transfer: &Transfer) -> Transfer {
@@ -78,10 +126,28 @@ impl PartyChange {
     }
 }
 
+impl Value for PartyChange {
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        Some(Self {
+            debit_account_id: AccountId(u128::read(input)?),
+            credit_account_id: AccountId(u128::read(input)?),
+            amount: Amount(u128::read(input)?),
+            ledger: LedgerId(u32::read(input)?),
+        })
+    }
+
+    fn write(self, out: &mut Vec<u8>) {
+        for number in [self.debit_account_id.0, self.credit_account_id.0, self.amount.0] {
+            number.write(out);
+        }
+        self.ledger.0.write(out);
+    }
+}
+
 /// Marks a hold that continues the one which the previous transfer of its chain posts or voids. It keeps the rest of a
 /// partial capture, or increases or extends the hold. A renewal has no text of its own.
 ///
-/// The layout is `marker (8) · original (16) · added (16) · total (16)`. Holds have it from [`crate::RENEWALS_SINCE`] on.
+/// Holds have it from [`crate::RENEWALS_SINCE`] on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Renewal {
     /// The hold with which the payment began.
@@ -93,108 +159,127 @@ pub struct Renewal {
 }
 
 impl Renewal {
-    /// Splits stored bytes into the mark, if they have one, and the rest.
-    #[must_use]
-    pub fn split(stored: &[u8]) -> (Option<Self>, &[u8]) {
-        let (header, rest) = split_header::<RENEWAL_BYTES>(stored, RENEWAL_MARKER);
-        let renewal = header.map(|bytes| {
-            let (numbers, _) = bytes.as_chunks::<16>();
-            Self {
-                original: TransferId(u128::from_le_bytes(numbers[0])),
-                added: Amount(u128::from_le_bytes(numbers[1])),
-                total: Amount(u128::from_le_bytes(numbers[2])),
-            }
-        });
-        (renewal, rest)
-    }
-
     /// The mark in a transfer's stored bytes, if there is one.
     #[must_use]
     pub fn of(stored: Option<&EncryptedMetadata>) -> Option<Self> {
-        Self::split(stored?).0
-    }
-
-    /// The stored form of the mark and an encoded [`Envelope`].
-    #[must_use]
-    pub fn prepend_to(self, envelope: &[u8]) -> EncryptedMetadata {
-        let numbers = [self.original.0, self.added.0, self.total.0].map(u128::to_le_bytes);
-        [RENEWAL_MARKER, numbers.as_flattened(), envelope].concat().into()
+        Envelope::parse(stored?).renewal
     }
 }
 
-/// The parts of a transfer's [`EncryptedMetadata`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Envelope<'a> {
-    /// The transaction of which the transfer is a leg.
-    pub transaction_id: Option<u128>,
-    /// The index key of the reference, if the ciphertext holds one.
-    pub reference_hash: Option<u32>,
-    /// `None` if the transfer has neither metadata nor a reference.
-    pub ciphertext: Option<&'a [u8]>,
-}
+impl Value for Renewal {
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        Some(Self {
+            original: TransferId(u128::read(input)?),
+            added: Amount(u128::read(input)?),
+            total: Amount(u128::read(input)?),
+        })
+    }
 
-fn split_header<'a, const N: usize>(stored: &'a [u8], marker: &[u8]) -> (Option<[u8; N]>, &'a [u8]) {
-    let header = stored
-        .strip_prefix(marker)
-        .and_then(|rest| rest.split_first_chunk::<N>());
-    header.map_or((None, stored), |(value, rest)| (Some(*value), rest))
+    fn write(self, out: &mut Vec<u8>) {
+        for number in [self.original.0, self.added.0, self.total.0] {
+            number.write(out);
+        }
+    }
 }
 
 impl<'a> Envelope<'a> {
-    /// Splits stored bytes, and skips a [`PartyChange`] or a [`Renewal`]. Bytes without a header are all ciphertext.
+    /// Splits stored bytes of any rules version. Bytes without a well-formed block or header are all ciphertext.
     #[must_use]
+    #[inline]
     pub fn parse(stored: &'a [u8]) -> Self {
-        let (_, rest) = PartyChange::split(stored);
-        let (_, rest) = Renewal::split(rest);
-        let (transaction_id, rest) = split_header::<16>(rest, TRANSACTION_MARKER);
-        let may_lack_text = rest.len() < stored.len();
-        let (reference_hash, rest) = split_header::<4>(rest, REFERENCE_MARKER);
-        Self {
-            transaction_id: transaction_id.map(u128::from_le_bytes),
-            reference_hash: reference_hash.map(u32::from_le_bytes),
-            ciphertext: (!may_lack_text || !rest.is_empty()).then_some(rest),
+        match stored.starts_with(MARKER_PREFIX) {
+            true => Self::parse_block(stored).unwrap_or_else(|| headers::parse(stored)),
+            false => Self {
+                ciphertext: Some(stored),
+                ..Self::default()
+            },
         }
     }
 
-    /// The stored form.
+    fn parse_block(stored: &'a [u8]) -> Option<Self> {
+        let mut rest = stored.strip_prefix(BLOCK_MARKER)?;
+        let mut envelope = Self::default();
+        loop {
+            let tag = *rest.split_off_first()?;
+            if tag == END_TAG {
+                envelope.ciphertext = (!rest.is_empty()).then_some(rest);
+                return Some(envelope);
+            }
+            let length = usize::from(*rest.split_off_first()?);
+            envelope.read_attribute(tag, rest.split_off(..length)?)?;
+        }
+    }
+
+    /// The stored form from [`crate::ATTRIBUTES_SINCE`] on.
     #[must_use]
     pub fn encode(&self) -> EncryptedMetadata {
-        let header_bytes =
-            TRANSACTION_MARKER.len() + size_of::<u128>() + REFERENCE_MARKER.len() + size_of::<u32>();
-        let mut stored = Vec::with_capacity(header_bytes + self.ciphertext.map_or(0, <[u8]>::len));
-        if let Some(id) = self.transaction_id {
-            stored.extend_from_slice(TRANSACTION_MARKER);
-            stored.extend_from_slice(&id.to_le_bytes());
+        let ciphertext = self.ciphertext.unwrap_or_default();
+        let mut stored = Vec::with_capacity(USUAL_BLOCK_BYTES + ciphertext.len());
+        stored.extend_from_slice(BLOCK_MARKER);
+        self.write_attributes(&mut stored);
+        if stored.len() == BLOCK_MARKER.len() {
+            return ciphertext.into();
         }
-        if let Some(hash) = self.reference_hash {
-            stored.extend_from_slice(REFERENCE_MARKER);
-            stored.extend_from_slice(&hash.to_le_bytes());
-        }
-        stored.extend_from_slice(self.ciphertext.unwrap_or_default());
+        stored.push(END_TAG);
+        stored.extend_from_slice(ciphertext);
         stored.into()
+    }
+
+    /// The stored form before [`crate::ATTRIBUTES_SINCE`], or `None` if an attribute has no header.
+    #[must_use]
+    pub fn encode_as_headers(&self) -> Option<EncryptedMetadata> {
+        let stored = headers::encode(self);
+        let is_complete = headers::parse(&stored) == *self;
+        is_complete.then(|| stored.into())
     }
 }
 
-/// The part that a retry must repeat. The headers follow from the transfer's id and text, so they are never compared.
+/// The part that a retry must repeat. The attributes follow from the transfer's id and text, so they are never compared.
 #[must_use]
 pub fn ciphertext(stored: Option<&EncryptedMetadata>) -> Option<&[u8]> {
     Envelope::parse(stored?).ciphertext
 }
 
-impl EventMetadata {
-    /// Whether the event has metadata or a reference, and not only the id of its transaction.
+/// Whether stored bytes need [`crate::ATTRIBUTES_SINCE`].
+#[must_use]
+pub fn has_attribute_block(stored: &[u8]) -> bool {
+    stored.starts_with(BLOCK_MARKER)
+}
+
+impl Events<Transfer> {
+    /// Whether any of the transfers needs [`crate::ATTRIBUTES_SINCE`].
     #[must_use]
-    pub fn has_text(&self) -> bool {
-        Envelope::parse(&self.sealed).ciphertext.is_some()
+    pub fn has_attribute_block(&self) -> bool {
+        self.metadata.iter().any(|it| has_attribute_block(&it.sealed))
     }
 
-    /// The entry without its headers, or `None` if it has no text.
+    /// Replaces each block of attributes by headers. Returns `false` if an attribute has no header.
     #[must_use]
-    pub fn without_headers(&self) -> Option<Self> {
-        Some(Self {
-            index: self.index,
-            sealed: Envelope::parse(&self.sealed).ciphertext?.into(),
-        })
+    pub fn rewrite_as_headers(&mut self) -> bool {
+        for entry in &mut self.metadata {
+            if has_attribute_block(&entry.sealed) {
+                let Some(stored) = entry.envelope().encode_as_headers() else {
+                    return false;
+                };
+                entry.sealed = stored;
+            }
+        }
+        true
+    }
+}
+
+impl EventMetadata {
+    /// The event's attributes and ciphertext.
+    #[must_use]
+    #[inline]
+    pub fn envelope(&self) -> Envelope<'_> {
+        Envelope::parse(&self.sealed)
+    }
+
+    /// Whether the event has metadata or a reference, and not only attributes.
+    #[must_use]
+    pub fn has_text(&self) -> bool {
+        self.envelope().ciphertext.is_some()
     }
 }
 
@@ -202,23 +287,118 @@ impl EventMetadata {
 mod tests {
     use super::*;
 
+    const TEXT: &[u8] = &[0xff; 40];
+    const CHANGE: PartyChange = PartyChange {
+        debit_account_id: AccountId(1),
+        credit_account_id: AccountId(2),
+        amount: Amount(3),
+        ledger: LedgerId(4),
+    };
+    const RENEWAL: Renewal = Renewal {
+        original: TransferId(5),
+        added: Amount(6),
+        total: Amount(8),
+    };
+
+    fn numbers(values: &[u128]) -> Vec<u8> {
+        values.iter().flat_map(|it| it.to_le_bytes()).collect()
+    }
+
     #[test]
-    fn every_combination_of_headers_round_trips() {
-        let text = Some([0xff_u8; 40].as_slice());
-        for (transaction_id, reference_hash, ciphertext) in [
-            (None, None, text),
-            (None, None, Some(b"".as_slice())),
-            (None, Some(0), text),
-            (Some(7), None, None),
-            (Some(7), None, text),
-            (Some(7), Some(9), text),
-        ] {
+    fn every_combination_reads_the_same_from_a_block_and_from_headers() {
+        for bits in 1..32_u32 {
+            let has = |bit: u32| bits & (1 << bit) != 0;
             let envelope = Envelope {
-                transaction_id,
-                reference_hash,
-                ciphertext,
+                transaction_id: has(0).then_some(7),
+                reference_hash: has(1).then_some(0),
+                party_change: has(2).then_some(CHANGE),
+                renewal: has(3).then_some(RENEWAL),
+                ciphertext: (has(1) || has(4)).then_some(TEXT),
             };
-            assert_eq!(Envelope::parse(&envelope.encode()), envelope);
+            let (block, headers) = (envelope.encode(), envelope.encode_as_headers().unwrap());
+            assert_eq!(Envelope::parse(&block), envelope);
+            assert_eq!(Envelope::parse(&headers), envelope);
+            assert_eq!(has_attribute_block(&block), bits != 16, "{envelope:?}");
+            assert!(!has_attribute_block(&headers));
+        }
+    }
+
+    #[test]
+    fn the_stored_bytes_are_those_of_the_journal_format() {
+        let id = numbers(&[7]);
+        let change = [numbers(&[1, 2, 3]), vec![4, 0, 0, 0]].concat();
+        let renewal = numbers(&[5, 6, 8]);
+        let leg = Envelope {
+            transaction_id: Some(7),
+            ..Envelope::default()
+        };
+        let post = Envelope {
+            reference_hash: Some(9),
+            party_change: Some(CHANGE),
+            ciphertext: Some(TEXT),
+            ..leg
+        };
+        let hold = Envelope {
+            renewal: Some(RENEWAL),
+            ..leg
+        };
+        let assert_stored = |envelope: Envelope<'_>, block: &[&[u8]], headers: &[&[u8]]| {
+            assert_eq!(envelope.encode().to_vec(), block.concat());
+            assert_eq!(envelope.encode_as_headers().unwrap().to_vec(), headers.concat());
+        };
+        let marker: &[u8] = b"\xff\xff\xff\xff";
+        assert_stored(
+            post,
+            &[
+                marker,
+                b"attr\x01\x10",
+                &id,
+                b"\x02\x04\x09\0\0\0\x03\x34",
+                &change,
+                b"\0",
+                TEXT,
+            ],
+            &[
+                marker,
+                b"prty",
+                &change,
+                marker,
+                b"txid",
+                &id,
+                marker,
+                b"refh\x09\0\0\0",
+                TEXT,
+            ],
+        );
+        assert_stored(
+            hold,
+            &[marker, b"attr\x01\x10", &id, b"\x04\x30", &renewal, b"\0"],
+            &[marker, b"rnew", &renewal, marker, b"txid", &id],
+        );
+    }
+
+    #[test]
+    fn anything_but_a_well_formed_block_or_header_is_ciphertext() {
+        let leg = Envelope {
+            transaction_id: Some(7),
+            ..Envelope::default()
+        };
+        let block = leg.encode();
+        let mut others = Vec::from_iter((0..block.len()).map(|length| block[..length].to_vec()));
+        // An unknown tag, a value that is too long, and one that is too short.
+        for attribute in [&b"\xfe\x00"[..], &b"\x02\x05aaaaa"[..], &b"\x02\x03aaa"[..]] {
+            others.push([BLOCK_MARKER, attribute, &[END_TAG][..]].concat());
+        }
+        for key_id in [0_u32, 1, u32::MAX - 1] {
+            others.push([&key_id.to_le_bytes()[..], &block[4..]].concat());
+        }
+        for stored in &others {
+            let bare = Envelope {
+                ciphertext: Some(stored.as_slice()),
+                ..Envelope::default()
+            };
+            assert_eq!(Envelope::parse(stored), bare);
+            assert_eq!(&bare.encode().to_vec(), stored);
         }
     }
 }

@@ -13,7 +13,7 @@
 //! - Posting, voiding and expiring holds: `resolve.rs`, `expiry.rs`. Scheduled transfers: `schedule.rs`.
 //! - Linked chains: `chain.rs`. Transactions with several legs: `transaction.rs`.
 //! - Retries of a used id: `exists.rs`. Imported timestamps: `import.rs`.
-//! - The headers before a transfer's encrypted text: `envelope.rs`. The snapshot format: `snapshot.rs`.
+//! - The attributes before a transfer's encrypted text: `envelope.rs`. The snapshot format: `snapshot.rs`.
 
 #![deny(missing_docs)]
 
@@ -110,6 +110,9 @@ pub const OVERDRAFTS_SINCE: u32 = 10;
 
 /// The rules version that lets a hold continue another; see [`envelope::Renewal`].
 pub const RENEWALS_SINCE: u32 = 10;
+
+/// The rules version that stores a transfer's attributes as one block; see [`envelope`]. It does not change the ledger's own rules.
+pub const ATTRIBUTES_SINCE: u32 = 11;
 
 /// The maximum number of events in one request.
 pub const EVENTS_PER_REQUEST_MAX: usize = 8_190;

@@ -120,7 +120,7 @@ pub struct Transfer {
 
 /// Encrypted metadata, at most 4 KiB of plaintext. Encryption happens before the ledger and is deterministic
 /// for a given key, so equal bytes mean equal metadata. The ledger only compares the bytes, without the
-/// headers of an [`Envelope`](crate::envelope::Envelope).
+/// attributes of an [`Envelope`](crate::envelope::Envelope).
 pub type EncryptedMetadata = Arc<[u8]>;
 
 /// A ledger's name, currency and scale. A ledger without a description is still usable and has scale 0.

@@ -203,7 +203,7 @@ impl DiscardedEntry {
                 };
                 for (transfer, metadata) in with_metadata(chain) {
                     let accounts = [transfer.debit_account_id, transfer.credit_account_id];
-                    let renewal = metadata.and_then(|it| ledger::envelope::Renewal::split(it).0);
+                    let renewal = metadata.and_then(|it| ledger::envelope::Envelope::parse(it).renewal);
                     lines.push(TransferLine {
                         renewal_of: nonzero_text(renewal.map_or(0, |it| it.original.0)),
                         ..TransferLine::from_transfer(transfer, text.read(accounts, metadata)?)?

@@ -223,6 +223,7 @@ impl Command {
             | Action::Recovery(RecoveryAction::RecordRebooking(_)) => crate::compliance::ACCOUNTING_SINCE,
             Action::Recovery(RecoveryAction::AnnounceGap(_)) => crate::recovery::ANNOUNCEMENTS_SINCE,
             Action::EndReview { .. } => crate::REVIEWS_SINCE,
+            Action::Propose(new) if new.content.has_attribute_block() => ledger::ATTRIBUTES_SINCE,
             Action::Propose(new) if !new.wait.is_disclosed() => crate::REVIEWS_SINCE,
             Action::Compliance(action) if action.needs_review_rules() => crate::REVIEWS_SINCE,
             Action::Recovery(RecoveryAction::Carry(restriction)) => restriction.first_rules_version(),

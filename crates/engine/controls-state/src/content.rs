@@ -237,6 +237,10 @@ impl Content {
         }
     }
 
+    pub(crate) fn has_attribute_block(&self) -> bool {
+        self.transfers().is_some_and(|it| it.has_attribute_block())
+    }
+
     pub(crate) fn differences(&self, controls: &Controls, access: &Access) -> Vec<Difference> {
         match self {
             Self::Transfers { .. } | Self::PaymentFile { .. } => Vec::new(),

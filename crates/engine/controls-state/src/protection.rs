@@ -6,7 +6,7 @@ use crate::events::metadata_at;
 use crate::proposals::key_item;
 use crate::{APPROVER, Action, Command, Content, Controls, DAY_NS, Setting};
 use access_state::{Access, Change, ChangeResult};
-use ledger::envelope::{PartyChange, Renewal, ciphertext};
+use ledger::envelope::{Envelope, Renewal, ciphertext};
 use ledger::{ActorId, Amount, CreateTransferResult, Events, TimestampNs, Transfer, TransferFlags};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -215,7 +215,7 @@ pub(crate) fn commitment(events: &Events<Transfer>, index: usize) -> Transfer {
             ..*transfer
         };
     }
-    match metadata_at(events, index).and_then(|stored| PartyChange::split(stored).0) {
+    match metadata_at(events, index).and_then(|stored| Envelope::parse(stored).party_change) {
         Some(change) => change.resolve(transfer),
         None => Transfer {
             amount: Amount(0),

@@ -105,7 +105,9 @@ impl Controls {
         let stored = review.request.content.transfers()?;
         let is_same = review.transfer_count == request.events.len()
             && request.events.starts_with(&stored.events)
-            && request.metadata.starts_with(&stored.metadata);
+            && request.metadata.len() >= stored.metadata.len()
+            && std::iter::zip(&request.metadata, &stored.metadata)
+                .all(|(sent, kept)| sent.index == kept.index && sent.envelope() == kept.envelope());
         is_same.then_some(review)
     }
 

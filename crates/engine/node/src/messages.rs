@@ -78,6 +78,30 @@ impl RequestBody {
             Self::Shards(steps) => steps.len(),
         }
     }
+
+    /// The transfers that the request would book or propose, with their attributes.
+    pub(crate) fn transfers_mut(&mut self) -> Option<&mut Events<Transfer>> {
+        match self {
+            Self::CreateTransfers(events) | Self::Refund(events) | Self::CheckPaymentFile { events, .. } => {
+                Some(events)
+            }
+            Self::Replay(step) => match &mut step.effect {
+                crate::replay::Effect::Transfers { chain, .. } => Some(chain),
+                _ => None,
+            },
+            // Commands of the controls and of the shards state the rules version that they need.
+            Self::Controls(_)
+            | Self::Shards(_)
+            | Self::CreateAccounts(_)
+            | Self::DescribeLedger(_)
+            | Self::PutDocuments(_)
+            | Self::CancelScheduled(_)
+            | Self::ChangeAccess(_)
+            | Self::ActivateRules(_)
+            | Self::LockImports(_)
+            | Self::RenewImportLocks(_) => None,
+        }
+    }
 }
 
 /// Two reserved transfer ids that record a request with an idempotency key: one derived from the key, one
@@ -150,6 +174,9 @@ impl From<shards::Refusal> for SubmitError {
 }
 
 impl SubmitError {
+    pub(crate) const LACKS_RULES: Self =
+        Self::Invalid("the active rules version does not support this request");
+
     pub(crate) const SHARD_UNAVAILABLE: Self = Self::Unavailable {
         retry_after: Duration::from_millis(100),
     };

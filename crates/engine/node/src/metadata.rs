@@ -5,7 +5,7 @@
 //! nonce with probability 2^-96 per pair. Destroying the key leaves the ciphertext and its hashes unchanged.
 //!
 //! While privacy is on, customers' text is encrypted under the keys of its accounts instead; see [`account_keys`].
-//! A transfer's ciphertext may follow the headers of an [`Envelope`].
+//! A transfer's ciphertext may follow the attributes of an [`Envelope`].
 
 use account_keys::{AccountCipher, AccountKeys, AccountText, Header, KeySet, KeyStore};
 use ledger::envelope::Envelope;
@@ -208,7 +208,7 @@ impl MetadataCipher {
             .collect()
     }
 
-    /// Decrypts stored text, which may have the headers of an [`Envelope`].
+    /// Decrypts stored text, which may have the attributes of an [`Envelope`].
     ///
     /// # Errors
     /// Same as [`Self::decrypt`].

@@ -342,9 +342,12 @@ impl Node {
     pub fn submit_for(
         &self,
         share: Share,
-        request: Request,
+        mut request: Request,
         preconditions: Option<Preconditions>,
     ) -> Result<PendingReply, SubmitError> {
+        if let Some(transfers) = request.body.transfers_mut() {
+            self.encode_for_every_node(transfers)?;
+        }
         match self.all_shards() {
             Some(shards) => shards.submit(share, request, preconditions),
             None => self.submit_here(share, request, preconditions),

@@ -198,7 +198,7 @@ impl<A: Archive> Sequencer<A> {
         write: QueuedWrite,
     ) -> Result<(), NodeError> {
         let QueuedWrite {
-            request,
+            mut request,
             preconditions,
             mut reply,
             ..
@@ -207,6 +207,15 @@ impl<A: Archive> Sequencer<A> {
         let deadline = request.deadline;
         if deadline.is_some_and(|deadline| deadline <= instant) {
             reply.send(Err(SubmitError::Expired));
+            return Ok(());
+        }
+        if self.state.rules_version() < ledger::ATTRIBUTES_SINCE
+            && request
+                .body
+                .transfers_mut()
+                .is_some_and(|it| it.has_attribute_block())
+        {
+            reply.send(Err(SubmitError::LACKS_RULES));
             return Ok(());
         }
         if let Some(preconditions) = &preconditions {
@@ -405,9 +414,7 @@ impl<A: Archive> Sequencer<A> {
             return Some(rejection);
         }
         let lacks_rules = self.state.rules_version() < command.first_rules_version();
-        lacks_rules.then_some(SubmitError::Invalid(
-            "the active rules version does not support this request",
-        ))
+        lacks_rules.then_some(SubmitError::LACKS_RULES)
     }
 
     /// Whether the state has filled its memory, and this request would add to it.

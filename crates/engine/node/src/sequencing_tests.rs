@@ -125,6 +125,39 @@ fn transfers(events: Vec<Transfer>) -> RequestBody {
 }
 
 #[test]
+fn a_block_of_attributes_is_journaled_only_once_its_rules_are_active() {
+    let mut node = SteppedNode::new();
+    node.submit(create_two_accounts());
+    node.step().expect("the step seals a block");
+    let submit = |node: &SteppedNode| {
+        let envelope = ledger::envelope::Envelope {
+            transaction_id: Some(7),
+            ..Default::default()
+        };
+        let mut events = fixtures::events(vec![transfer(1)]);
+        events.metadata.push(ledger::EventMetadata {
+            index: 0,
+            sealed: envelope.encode(),
+        });
+        let request = Request {
+            actor: ActorId(0),
+            body: RequestBody::CreateTransfers(events),
+            deadline: None,
+        };
+        node.shared.inbox.submit(request).unwrap()
+    };
+    let mut early = submit(&node);
+    assert!(node.step().is_none());
+    assert_eq!(early.try_recv().unwrap().unwrap_err(), SubmitError::LACKS_RULES);
+
+    node.submit(RequestBody::ActivateRules(ledger::ATTRIBUTES_SINCE));
+    node.step().expect("the activation has its own block");
+    let _reply = submit(&node);
+    let batch = node.step().expect("the step seals a block");
+    assert_eq!(batch.outcomes.iter().flat_map(|it| &it.rows).count(), 1);
+}
+
+#[test]
 fn request_and_key_markers_share_a_block_and_conflicts_wait_until_it_is_durable() {
     let mut node = SteppedNode::new();
     node.submit(create_two_accounts());

@@ -141,6 +141,7 @@ impl Command {
         match self {
             Self::Pin(_) | Self::Unpin(_) | Self::Resume(_) => crate::PINS_SINCE,
             Self::EndOfPart(_) => crate::PART_MARKS_SINCE,
+            Self::Deliver(envelope) if envelope.message.has_attribute_block() => ledger::ATTRIBUTES_SINCE,
             // The other messages about a pin follow this one.
             Self::Deliver(envelope) if matches!(*envelope.message, Message::Pin { .. }) => crate::PINS_SINCE,
             _ => ledger::SHARDS_SINCE,

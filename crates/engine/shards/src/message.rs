@@ -70,6 +70,18 @@ enum_codec! {
     }
 }
 
+impl Message {
+    pub(crate) fn has_attribute_block(&self) -> bool {
+        let (Self::Prepare { share, .. } | Self::PrepareReplayed { share, .. } | Self::Apply { share, .. }) =
+            self
+        else {
+            return false;
+        };
+        let mut stored = share.legs.iter().filter_map(|leg| leg.metadata.as_deref());
+        stored.any(ledger::envelope::has_attribute_block)
+    }
+}
+
 /// One participant's part of a chain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Share {

@@ -8,7 +8,7 @@ use crate::writes::stated_texts::{Payments, StatedText};
 use crate::{AuthError, Enforcer};
 use controls_state::contract::PersonalData;
 use ledger::envelope::Envelope;
-use ledger::{Account, AccountId, EventMetadata, Events, Transfer, TransferId};
+use ledger::{Account, AccountId, EncryptedMetadata, EventMetadata, Events, Transfer, TransferId};
 use node::{PlainText, RequestBody};
 use payment_view::StatedPayment;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +53,14 @@ fn text_owners(legs: &[Transfer], is_destroyed: impl Fn(AccountId) -> bool) -> V
     let accounts = legs.iter().flat_map(Transfer::accounts);
     let accounts = accounts.filter(|id| seen.insert(*id) && !is_destroyed(*id));
     accounts.take(node::ACCOUNTS_PER_TEXT_MAX).collect()
+}
+
+/// The attributes that a transfer keeps when its text is replaced. A change of party is a verdict on that text.
+pub(crate) fn lasting_attributes(stored: &EncryptedMetadata) -> Envelope<'_> {
+    Envelope {
+        party_change: None,
+        ..Envelope::parse(stored)
+    }
 }
 
 impl Enforcer {
@@ -199,21 +207,23 @@ impl Enforcer {
             .first()
             .and_then(|first| self.text_refusal(first, stated.as_deref(), text.reference.as_deref()));
         let text = self.plain_text(stated.as_deref(), text.reference.clone());
+        let attributes = Envelope {
+            transaction_id: id,
+            ..Envelope::default()
+        };
         let mut metadata = Vec::new();
         if text != PlainText::default() && !legs.is_empty() {
             let set = self.node.key_set().ok().flatten();
             let owners = text_owners(&legs, |account| {
                 set.as_ref().is_some_and(|set| set.is_destroyed(account.0))
             });
-            let sealed = self.node.encrypt_event_text(set.as_deref(), &owners, id, text);
+            let sealed = self
+                .node
+                .encrypt_event_text(set.as_deref(), &owners, attributes, text);
             metadata.push(EventMetadata { index: 0, sealed });
         }
         if id.is_some() {
-            let header = Envelope {
-                transaction_id: id,
-                ..Envelope::default()
-            };
-            let sealed = header.encode();
+            let sealed = attributes.encode();
             let without_text = (0u32..).take(legs.len()).skip(metadata.len());
             metadata.extend(without_text.map(|index| EventMetadata {
                 index,
@@ -264,11 +274,10 @@ impl Enforcer {
             .filter(|at| at.has_text() && inherits(&events[at.index as usize]))
         {
             let accounts = holds.effective_transfer(&events[at.index as usize]).accounts();
-            let transaction_id = Envelope::parse(&at.sealed).transaction_id;
             let text = self.node.decrypt_text(&at.sealed)?;
-            at.sealed = self
-                .node
-                .encrypt_event_text(Some(&set), &accounts, transaction_id, text);
+            at.sealed =
+                self.node
+                    .encrypt_event_text(Some(&set), &accounts, lasting_attributes(&at.sealed), text);
         }
         Ok(holds.unused_ids)
     }

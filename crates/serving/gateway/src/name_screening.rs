@@ -31,9 +31,7 @@ pub(crate) fn payment_subjects(transfers: &Events<Transfer>, texts: &[StatedText
         Some(Subject {
             target: Target::Payment(transfer.id.0),
             transfer: Some(transfer),
-            with_reference: Envelope::parse(&at.sealed)
-                .reference_hash
-                .map(|_| at.sealed.clone()),
+            with_reference: at.envelope().reference_hash.map(|_| at.sealed.clone()),
             text: match text_at(texts, at.index as usize) {
                 Some(stated) => SubjectText::Stated(stated.clone()),
                 None => SubjectText::Stored(at.sealed.clone()),
@@ -66,7 +64,7 @@ impl Enforcer {
             metadata: Some(earlier.metadata.clone().unwrap_or_else(|| b"{}".to_vec())),
             reference: earlier.reference.clone(),
         };
-        let sealed = self.node.encrypt_event_text(None, &[], None, text);
+        let sealed = self.node.encrypt_event_text(None, &[], Envelope::default(), text);
         Ok(Subject {
             target: Target::Payment(payment.id.0),
             transfer: Some(payment),

@@ -5,6 +5,7 @@ use super::{
     without_metadata,
 };
 use crate::orders::{Amounts, Operation};
+use ledger::envelope::Envelope;
 use ledger::{Amount, CommandBody, EventMetadata, Events, RowKind, TimestampNs, TransferFlags, TransferId};
 use payment_rules::{
     HoldChange, HoldRequest, IdUsage, Leg, NamedAccount, Originals, OwnId, Portion, Post, PostedLeg,
@@ -89,9 +90,16 @@ impl OrderWorkload {
         if chain.earlier_failure(&ids).is_some() {
             return None;
         }
-        let marks = chain.renewals.iter().map(|(index, mark)| EventMetadata {
-            index: *index as u32,
-            sealed: mark.prepend_to(&[]),
+        let marks = chain.renewals.iter().map(|(index, mark)| {
+            let envelope = Envelope {
+                renewal: Some(*mark),
+                ..Envelope::default()
+            };
+            EventMetadata {
+                index: *index as u32,
+                // The simulator starts under the previous rules, and headers are valid under all.
+                sealed: envelope.encode_as_headers().expect("a renewal has a header"),
+            }
         });
         Some(Submission {
             body: CommandBody::CreateTransfers(Events {

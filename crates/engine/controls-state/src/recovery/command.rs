@@ -107,6 +107,9 @@ impl Restriction {
             Self::Freeze { is_added: true, .. } | Self::CustomerFreeze { is_added: true, .. } => {
                 crate::FAIL_CLOSED_SINCE
             }
+            Self::Review(it) | Self::Rejection(it) if it.request.content.has_attribute_block() => {
+                ledger::ATTRIBUTES_SINCE
+            }
             Self::Review(_) | Self::PartialFreeze { .. } => crate::REVIEWS_SINCE,
             Self::Rejection(proposal) if !proposal.request.wait.is_disclosed() => crate::REVIEWS_SINCE,
             Self::List { list, .. } if list.checked_at.is_some() || list.summary.retained.is_some() => {

@@ -2,10 +2,10 @@
 
 use super::Node;
 use crate::metadata::account_header;
-use crate::{PlainText, ReadError, Withheld};
+use crate::{PlainText, ReadError, SubmitError, Withheld};
 use account_keys::{AccountKeys, AccountText, KeySet};
-use ledger::envelope::{Envelope, PartyChange};
-use ledger::{AccountId, EncryptedMetadata};
+use ledger::envelope::Envelope;
+use ledger::{AccountId, EncryptedMetadata, Events, Transfer};
 use std::sync::Arc;
 
 /// Decrypted text, or why it is withheld. Both are `None` if nothing is stored.
@@ -45,25 +45,22 @@ impl Node {
         encrypted.unwrap_or_else(|| cipher.encrypt(text))
     }
 
-    /// Like [`Node::encrypt_text`], with the headers for a transaction's id and for a reference.
+    /// Like [`Node::encrypt_text`], in an envelope with these attributes and the hash of the text's reference.
     #[must_use]
     pub fn encrypt_event_text(
         &self,
         set: Option<&KeySet>,
         accounts: &[AccountId],
-        transaction_id: Option<u128>,
+        attributes: Envelope<'_>,
         text: PlainText,
     ) -> EncryptedMetadata {
         let cipher = &self.inner.metadata_cipher;
         let reference_hash = text.reference.as_deref().map(|it| cipher.reference_hash(it));
         let ciphertext = self.encrypt_text(set, accounts, &text.into_bytes());
-        if transaction_id.is_none() && reference_hash.is_none() {
-            return ciphertext;
-        }
         let stored = Envelope {
-            transaction_id,
             reference_hash,
             ciphertext: Some(&ciphertext[..]),
+            ..attributes
         };
         stored.encode()
     }
@@ -87,9 +84,9 @@ impl Node {
         let plaintexts: Vec<_> = texts.into_iter().map(PlainText::into_bytes).collect();
         let stored = |position: usize, ciphertext: &[u8]| {
             let envelope = Envelope {
-                transaction_id: None,
                 reference_hash: hashes[position],
                 ciphertext: Some(ciphertext),
+                ..Envelope::default()
             };
             envelope.encode()
         };
@@ -131,15 +128,25 @@ impl Node {
         let text = self.decrypt(encrypted)?.unwrap_or_default().into_bytes();
         let erasable = self.inner.metadata_cipher.encrypt_for(set, &accounts, &text);
         let replacement = Envelope {
-            transaction_id: stored.transaction_id,
             reference_hash: stored.reference_hash.filter(|_| erasable.is_some()),
             ciphertext: Some(erasable.as_deref().unwrap_or(account_keys::UNREADABLE.as_slice())),
+            ..stored
         };
-        *encrypted = match PartyChange::split(encrypted).0 {
-            Some(change) => change.prepend_to(&replacement.encode()),
-            None => replacement.encode(),
-        };
+        *encrypted = replacement.encode();
         Ok(())
+    }
+
+    /// Rewrites blocks of attributes as headers while a node of the previous release may still read these transfers.
+    pub(super) fn encode_for_every_node(&self, transfers: &mut Events<Transfer>) -> Result<(), SubmitError> {
+        // This shard's rules say nothing about the others, but a ledger adopts the defaults only after all have activated theirs.
+        let reads_blocks = || {
+            self.rules_version() >= ledger::ATTRIBUTES_SINCE
+                && self.inner.shared.controls.load().has_safe_defaults()
+        };
+        match transfers.metadata.is_empty() || reads_blocks() || transfers.rewrite_as_headers() {
+            true => Ok(()),
+            false => Err(SubmitError::LACKS_RULES),
+        }
     }
 
     /// Whether the account is erased, or its erasure is pending and not suspended.

@@ -315,7 +315,12 @@ impl Node {
         chain: Events<Transfer>,
     ) -> Result<(Vec<TransferReply>, Option<Control>), ReadError> {
         match self.all_shards() {
-            Some(shards) => Box::pin(shards.preview(actor, chain)).await,
+            Some(shards) => {
+                let mut chain = chain;
+                self.encode_for_every_node(&mut chain)
+                    .map_err(|_| ReadError::Unavailable)?;
+                Box::pin(shards.preview(actor, chain)).await
+            }
             None => self.local_preview(actor, chain).await,
         }
     }

@@ -9,7 +9,8 @@ use crate::{IdempotencyMarkers, NodeError, Preconditions, Reply, SubmitError};
 use aws_lc_rs::digest::{SHA256, digest};
 use controls_state::compliance::Finding;
 use controls_state::{Action, Content, Exception, GuardedCommand, NewProposal, Reason};
-use ledger::{ActorId, Archive, EventMetadata, TimestampNs};
+use ledger::envelope::{Envelope, has_attribute_block};
+use ledger::{ActorId, Archive, EncryptedMetadata, EventMetadata, TimestampNs};
 use state::Command;
 
 /// An actor id beyond 64 bits was never assigned, so it maps to a number that matches no user.
@@ -21,16 +22,35 @@ fn hash_of(content: &Content) -> String {
     storage::hex(digest(&SHA256, &content.encode()).as_ref())
 }
 
-/// The same request as it was proposed before rules version 9.
-fn without_headers(mut content: Content) -> Content {
-    if let Content::Transfers { events, .. } = &mut content {
-        events.metadata = events
-            .metadata
-            .iter()
-            .filter_map(EventMetadata::without_headers)
-            .collect();
+/// The hash of the same request with other stored bytes. Returns `None` if that changes nothing.
+fn hash_with(content: &Content, encode: fn(&[u8]) -> Option<EncryptedMetadata>) -> Option<String> {
+    let original = &content.transfers()?.metadata;
+    let metadata = Vec::from_iter(original.iter().filter_map(|it| {
+        Some(EventMetadata {
+            index: it.index,
+            sealed: encode(&it.sealed)?,
+        })
+    }));
+    if metadata == *original {
+        return None;
     }
-    content
+    let mut other = content.clone();
+    if let Content::Transfers { events, .. } | Content::PaymentFile { events, .. } = &mut other {
+        events.metadata = metadata;
+    }
+    Some(hash_of(&other))
+}
+
+/// The form of a proposal from before rules version 9.
+fn without_attributes(stored: &[u8]) -> Option<EncryptedMetadata> {
+    Envelope::parse(stored).ciphertext.map(Into::into)
+}
+
+/// A proposal from before an upgrade has headers. One that a restore has kept may have blocks before new requests do.
+fn in_other_encoding(stored: &[u8]) -> Option<EncryptedMetadata> {
+    let envelope = Envelope::parse(stored);
+    let headers = has_attribute_block(stored).then(|| envelope.encode_as_headers());
+    Some(headers.flatten().unwrap_or_else(|| envelope.encode()))
 }
 
 impl<A: Archive> Sequencer<A> {
@@ -124,7 +144,9 @@ impl<A: Archive> Sequencer<A> {
         preconditions: Option<&Preconditions>,
     ) -> Result<SubmitError, NodeError> {
         let (maker, hash) = (actor_number(maker), hash_of(&content));
-        let hashes = [hash.clone(), hash_of(&without_headers(content.clone()))];
+        let mut hashes = vec![hash.clone()];
+        hashes.extend(hash_with(&content, in_other_encoding));
+        hashes.extend(hash_with(&content, without_attributes));
         let controls = self.state.controls();
         if let Some(rejected) = hashes
             .iter()

@@ -93,8 +93,37 @@ pub fn member_proof(server: &Server) -> String {
     storage::member_proofs(server.node.keys()).swap_remove(0)
 }
 
+/// A cluster's writer during a rolling upgrade, before its operator activates the latest rules.
+pub async fn start_writer_under_previous_rules() -> Server {
+    // The standalone listener of the same node would activate them, unless it is read-only.
+    let standalone = ApiConfig {
+        is_read_only: true,
+        ..ApiConfig::default()
+    };
+    let server = Server::start_with(standalone, |options| {
+        let storage: Arc<dyn storage::Storage> = Arc::new(storage::FileSystem);
+        let mut opened = node::parts::OpenJournal::local(&storage, options).unwrap();
+        let mut draft = journal::Draft::new();
+        draft.set_rules_version(ledger::RULES_FLOOR);
+        let now = node::SystemClock::wall_clock_now();
+        draft.push(now, &journal::Command::BeginEpoch, &ledger::Outcome::default());
+        let term = journal::Term {
+            epoch: 1,
+            writer: journal::WriterId(1),
+        };
+        opened.journal.append(term, &mut draft).unwrap();
+    })
+    .await;
+    let member = StubMember(watch::channel(WriterLocation::Local).1, Some(Duration::ZERO));
+    serve_as_member(server, member, ApiConfig::default()).await.0
+}
+
 async fn serve(member: StubMember, config: ApiConfig) -> (Server, SocketAddr) {
-    let mut server = Server::start_with(ApiConfig::default(), use_cluster_keys).await;
+    let server = Server::start_with(ApiConfig::default(), use_cluster_keys).await;
+    serve_as_member(server, member, config).await
+}
+
+async fn serve_as_member(mut server: Server, member: StubMember, config: ApiConfig) -> (Server, SocketAddr) {
     let listen = || TcpListener::bind("127.0.0.1:0");
     let (api, members) = (listen().await.unwrap(), listen().await.unwrap());
     server.address = api.local_addr().unwrap();

@@ -10,7 +10,7 @@ use controls_state::{
 use data_encoding::BASE64;
 use http::HeaderMap;
 use ledger::Transfer;
-use ledger::envelope::PartyChange;
+use ledger::envelope::Envelope;
 use node::{RequestBody, SubmitError};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -297,7 +297,7 @@ impl Controls {
             let accounts = crate::HasAccounts::accounts(transfer);
             let (metadata, _) = self.node.read_text(accounts, encrypted)?;
             let (_, reference) = self.node.read_annotations(accounts, encrypted)?;
-            let party_change = encrypted.and_then(|it| PartyChange::split(it).0);
+            let party_change = encrypted.and_then(|it| Envelope::parse(it).party_change);
             Ok((
                 party_change.map_or(*transfer, |it| it.resolve(transfer)),
                 metadata,

@@ -209,9 +209,11 @@ impl Writes {
         let FollowUp { id, text, .. } = asked.follow_up;
         let mut events = self.build_transaction(Some(*id), chain.transfers.clone(), text)?;
         for (index, mark) in &chain.renewals {
-            // Every leg has a header.
-            let header = &mut events.stored.metadata[*index].sealed;
-            *header = mark.prepend_to(header);
+            // Every leg has the transaction's id, and so an entry.
+            let entry = &mut events.stored.metadata[*index];
+            let mut envelope = entry.envelope();
+            envelope.renewal = Some(*mark);
+            entry.sealed = envelope.encode();
         }
         Ok(events)
     }

@@ -8,7 +8,7 @@ use crate::writes::stated_texts::text_at;
 use crate::{AuthError, Payments, Writes};
 use boxed_async::boxed;
 use foldhash::{HashMap, HashSet};
-use ledger::envelope::PartyChange;
+use ledger::envelope::{Envelope, PartyChange};
 use ledger::{EventMetadata, Transfer, TransferFlags, TransferId};
 use payment_view::{Ancestry, Fields, Role};
 use std::time::Instant;
@@ -107,16 +107,15 @@ fn retain_changed(
 }
 
 fn mark(metadata: &mut Vec<EventMetadata>, index: u32, effect: &Transfer) {
-    let change = PartyChange::new(effect);
-    match metadata.binary_search_by_key(&index, |it| it.index) {
-        Ok(at) => metadata[at].sealed = change.prepend_to(PartyChange::split(&metadata[at].sealed).1),
-        Err(at) => metadata.insert(
-            at,
-            EventMetadata {
-                index,
-                sealed: change.prepend_to(&[]),
-            },
-        ),
+    let position = metadata.binary_search_by_key(&index, |it| it.index);
+    let marked = Envelope {
+        party_change: Some(PartyChange::new(effect)),
+        ..position.map(|at| metadata[at].envelope()).unwrap_or_default()
+    };
+    let sealed = marked.encode();
+    match position {
+        Ok(at) => metadata[at].sealed = sealed,
+        Err(at) => metadata.insert(at, EventMetadata { index, sealed }),
     }
 }
 

@@ -4,12 +4,12 @@
 //! result instead: a client that was told to correct a booked payment would pay twice.
 
 use crate::action::CREATE_TRANSFERS;
+use crate::customer_text::lasting_attributes;
 use crate::writes::effects::resolves_hold;
 use crate::writes::retried_metadata::{is_same_text, stored_transfers};
 use crate::writes::stated_texts::text_at;
 use crate::{Action, AuthError, Enforcer, Payments};
 use foldhash::HashMap;
-use ledger::envelope::Envelope;
 use ledger::{
     Balances, Control, CreateTransferResult, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferFlags,
     TransferId, TransferReply,
@@ -217,10 +217,9 @@ impl Enforcer {
                     reference: None,
                 };
                 let accounts = crate::accounts::account_ids(&payments.stored.events[index]);
-                let transaction_id = Envelope::parse(sealed).transaction_id;
-                *sealed = self
-                    .node
-                    .encrypt_event_text(None, &accounts, transaction_id, placeholder);
+                *sealed =
+                    self.node
+                        .encrypt_event_text(None, &accounts, lasting_attributes(sealed), placeholder);
             }
         }
         Ok(())

@@ -4,7 +4,7 @@ use super::Node;
 use super::own_shard::OwnShard;
 use crate::ReadError;
 use boxed_async::boxed;
-use ledger::envelope::PartyChange;
+use ledger::envelope::Envelope;
 use ledger::{Row, RowNumber, Transfer, TransferId};
 use shards::ShardId;
 use shards::codec::struct_codec;
@@ -91,8 +91,8 @@ impl Node {
                 .query_history(move |reader| reader.lookup_transfers(&ids))
                 .await?;
             for refund in stored.into_iter().flatten() {
-                if PartyChange::split(refund.metadata.as_deref().unwrap_or_default())
-                    .0
+                if Envelope::parse(refund.metadata.as_deref().unwrap_or_default())
+                    .party_change
                     .is_none()
                 {
                     returns.insert(refund.row.transfer.id);

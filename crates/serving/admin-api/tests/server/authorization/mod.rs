@@ -21,6 +21,7 @@ mod protected_text;
 mod providers;
 mod reading;
 mod reconciliation;
+mod rules_upgrade;
 mod sanctions_lists;
 mod screened_fields;
 mod statements;

@@ -131,7 +131,13 @@ impl Controls {
             Action::Audit(batch) => self.audit.record_batch(now, batch),
             Action::AuditIntents(action) => self.apply_intent_action(*action),
             Action::Notarize { .. } => {}
-            Action::AdoptDefaults { ledgers_in_use } => self.adopt_defaults(access, now, ledgers_in_use),
+            Action::AdoptDefaults {
+                ledgers_in_use,
+                codes_in_use,
+            } => {
+                self.adopt_defaults(access, now, ledgers_in_use);
+                self.compliance.adopt_default_codes(codes_in_use);
+            }
             Action::EndReview {
                 proposal,
                 is_released,

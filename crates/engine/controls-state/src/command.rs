@@ -6,7 +6,7 @@ use crate::privacy::PrivacyAction;
 use crate::recovery::RecoveryAction;
 use crate::{AuditBatch, CaseKind, Content, ExternalSubject, LogIdentity, NewProposal, Setting};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// An action and its sender.
@@ -134,7 +134,10 @@ pub enum Action {
     /// Gives an upgraded ledger the [safe defaults](crate::Controls::has_safe_defaults).
     AdoptDefaults {
         /// The ledgers that have accounts on any shard.
-        ledgers_in_use: std::collections::BTreeSet<u32>,
+        ledgers_in_use: BTreeSet<u32>,
+        /// The [default codes](crate::compliance::default_codes) that have accounts on any shard.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        codes_in_use: BTreeSet<u16>,
     },
 }
 

@@ -20,6 +20,7 @@ impl Controls {
         self.has_safe_defaults = rules_version >= FAIL_CLOSED_SINCE;
         if self.has_safe_defaults {
             self.compliance.lift_case_caps();
+            self.compliance.adopt_default_codes(&BTreeSet::new());
         }
     }
 

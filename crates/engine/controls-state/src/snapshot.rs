@@ -133,6 +133,7 @@ impl Controls {
         let mut it: Snapshot = serde_json::from_reader(BufReader::new(input)).map_err(|_| RestoreError)?;
         if it.has_safe_defaults {
             it.compliance.lift_case_caps();
+            it.compliance.adopt_default_codes(&BTreeSet::new());
         }
         let approved_payments = it.approved_payments.into_iter();
         Ok(Self {

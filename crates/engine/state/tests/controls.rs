@@ -328,12 +328,36 @@ fn only_the_probe_passes_in_its_ledger_and_only_between_its_accounts() {
 }
 
 #[test]
+fn a_default_code_that_had_accounts_before_the_upgrade_stands_for_no_kind() {
+    use controls_state::compliance::default_codes::{ASSET, INCOME};
+    let classified = |state: &State| {
+        let chart = state.controls().compliance().report_chart(0);
+        [ASSET, INCOME].map(|code| chart.entry(code).is_some())
+    };
+    let mut state = state_with_approval_under(10);
+    assert_eq!(classified(&state), [false, false]);
+    state.activate_rules(ledger::RULES_VERSION);
+    let adoption = Action::AdoptDefaults {
+        ledgers_in_use: [1].into(),
+        codes_in_use: [INCOME].into(),
+    };
+    apply(&mut state, 10, &control(0, adoption));
+    assert_eq!(classified(&state), [true, false]);
+    let state = through_snapshot(&mut state);
+    assert_eq!(classified(&state), [true, false]);
+    let chart = state.controls().compliance().report_chart(0);
+    assert_eq!(chart.entries().count(), 5);
+    assert!(chart.has_default_type(ASSET) && !chart.has_default_type(INCOME));
+}
+
+#[test]
 fn an_upgrade_leaves_only_the_ledgers_in_use_without_a_limit_until_they_get_a_rule() {
     let mut state = state_with_approval_under(10);
     assert_eq!(requirement(&state, 10, &payment_in(3, 1)), None);
     state.activate_rules(ledger::RULES_VERSION);
     let adoption = Action::AdoptDefaults {
         ledgers_in_use: [1, 2].into(),
+        codes_in_use: Default::default(),
     };
     let by_a_user = control(MAKER, adoption.clone());
     assert_eq!(

@@ -88,7 +88,9 @@ impl Service {
         for ids in reconciled.chunks(EVENTS_PER_REQUEST_MAX) {
             candidates.extend(self.node.accounts(ids.to_vec()).await?);
         }
-        let own_entries = controls_state::compliance::default_codes::with_defaults(compliance.chart())
+        let own_entries = compliance
+            .report_chart(u64::MAX)
+            .entries()
             .filter(|it| it.account_type != "liability");
         let own_codes: Vec<Code> = own_entries.map(|it| Code(it.code)).collect();
         for code in own_codes {

@@ -91,6 +91,12 @@ pub struct Compliance {
     /// By account id.
     #[serde(default, with = "pairs", skip_serializing_if = "Map::is_empty")]
     overdrafts: Map<u128, Overdraft>,
+    /// Follows from [`crate::Controls::has_safe_defaults`].
+    #[serde(skip)]
+    has_default_codes: bool,
+    /// The default codes that accounts had before they stood for kinds.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    earlier_codes: BTreeSet<u16>,
 }
 
 /// The sanctions lists and how names are compared with them. Screening is on while there is a list.
@@ -267,7 +273,7 @@ impl Compliance {
 
     /// Whether a snapshot can leave this state out.
     pub(crate) fn is_default(&self) -> bool {
-        self.is_unused() && self.customers.is_unused()
+        self.is_unused() && self.customers.is_unused() && self.earlier_codes.is_empty()
     }
 
     /// Increases with each change, such as a freeze or a finding.

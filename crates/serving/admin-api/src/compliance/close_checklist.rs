@@ -8,8 +8,8 @@ use api::service::state::ApiState;
 use api_types::compliance::periods::{CloseChecklist, CodeFigures};
 use api_types::values::{Decimal, Uint64};
 use compliance_jobs::{CodeTotals, DatedFigures};
-use controls_state::compliance::default_codes::chart_entry;
-use controls_state::compliance::{ChartEntry, ComplianceSetting};
+use controls_state::compliance::ComplianceSetting;
+use controls_state::compliance::default_codes::ReportChart;
 use controls_state::{Content, Setting};
 use ledger::{AccountId, TimestampNs};
 use std::collections::BTreeSet;
@@ -23,16 +23,14 @@ pub(super) fn code_figures(ledger: u32, totals: &CodeTotals) -> impl Iterator<It
     })
 }
 
-fn unclassified_codes(chart: &[ChartEntry], figures: &DatedFigures) -> Vec<u32> {
+fn unclassified_codes(chart: ReportChart<'_>, figures: &DatedFigures) -> Vec<u32> {
     let used: BTreeSet<u16> = figures
         .ledgers
         .values()
         .flat_map(CodeTotals::keys)
         .copied()
         .collect();
-    let missing = used
-        .into_iter()
-        .filter(|code| chart_entry(chart, *code).is_none());
+    let missing = used.into_iter().filter(|code| chart.entry(*code).is_none());
     missing.map(u32::from).collect()
 }
 
@@ -61,7 +59,7 @@ pub(super) async fn require_closable(
         return Ok(None);
     }
     let figures = figures_before(state, call, cutoff).await?;
-    let codes = unclassified_codes(chart, &figures);
+    let codes = unclassified_codes(controls.compliance().report_chart(u64::MAX), &figures);
     if chart.is_empty() || codes.is_empty() {
         return Ok(Some(figures.seal));
     }
@@ -139,7 +137,7 @@ pub(super) async fn read(state: &ApiState, call: &Call, cutoff: u64) -> Result<C
             .iter()
             .flat_map(|(ledger, totals)| code_figures(*ledger, totals))
             .collect(),
-        unclassified_codes: unclassified_codes(compliance.chart_at(end.0), &figures),
+        unclassified_codes: unclassified_codes(compliance.report_chart(end.0), &figures),
         has_chart: !compliance.chart_at(end.0).is_empty(),
         dated_proposals: dated.map(|it| Uint64(it.id)).collect(),
         accounts_with_breaks,

@@ -187,7 +187,7 @@ impl<'a> Columns<'a> {
             true => self.statement(span, &mut column).await?.into_lines(),
             false => self.movements(span, &mut column).await?,
         };
-        let chart = self.calendar.compliance().chart_at(span.to.0);
+        let chart = self.calendar.compliance().report_chart(span.to.0);
         (column.sections, column.result) = sections::group(self.kind, chart, &lines, column.is_restricted);
         if is_fiscal_statement {
             sections::remove_earnings(&mut column.sections);
@@ -212,7 +212,7 @@ impl<'a> Columns<'a> {
             closing,
             ..Movement::default()
         });
-        let chart = self.calendar.compliance().chart_at(span.to.0);
+        let chart = self.calendar.compliance().report_chart(span.to.0);
         let mut lines = sections::classify(self.kind, chart, &Vec::from_iter(movements))?;
         if let Some(before_year) = before_year {
             fiscal::carry_forward(&mut lines, chart, &figures.totals[&before_year]);
@@ -260,7 +260,7 @@ impl<'a> Columns<'a> {
                 ));
             }
             let source = Source {
-                chart: self.calendar.compliance().chart_at(span.to.0),
+                chart: self.calendar.compliance().report_chart(span.to.0),
                 figures: &figures,
                 rates: &rates,
             };

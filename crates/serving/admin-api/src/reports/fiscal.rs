@@ -9,8 +9,7 @@ use super::translation::Rate;
 use api::error::ApiError;
 use api_types::reports::{LineRole, UNCLASSIFIED};
 use compliance_jobs::Posted;
-use controls_state::compliance::ChartEntry;
-use controls_state::compliance::default_codes::chart_entry;
+use controls_state::compliance::default_codes::ReportChart;
 use gateway::LedgerFigures;
 use ledger::TimestampNs;
 use std::collections::BTreeMap;
@@ -28,7 +27,7 @@ fn is_result(account_type: &str) -> bool {
 
 /// One ledger's part of a report.
 pub(super) struct Source<'a> {
-    pub chart: &'a [ChartEntry],
+    pub chart: ReportChart<'a>,
     /// It has the totals at every time in `rates`, and at the bounds that are asked for.
     pub figures: &'a LedgerFigures,
     /// Each applies up to its time. The last is at the report's end.
@@ -137,7 +136,7 @@ impl Statement {
                 source.translate(net(totals) - opposite, year.to)?,
             );
             let opposite = source.translate(opposite, year.to)?;
-            match chart_entry(chart, code).and_then(|it| it.opposite_code) {
+            match chart.entry(code).and_then(|it| it.opposite_code) {
                 Some(line) => self.add(type_of(chart, line), None, line, opposite),
                 None => self.add(other_section, Some(LineRole::Opposite), code, opposite),
             }
@@ -187,7 +186,7 @@ impl Statement {
 /// Moves the income and expenses of earlier years from the lines of a trial balance to a line of their own.
 pub(super) fn carry_forward(
     lines: &mut Vec<Line>,
-    chart: &[ChartEntry],
+    chart: ReportChart<'_>,
     earlier_years: &BTreeMap<u16, Posted>,
 ) {
     let mut retained = Sums::default();

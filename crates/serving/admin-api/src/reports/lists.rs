@@ -10,8 +10,7 @@ use api_types::reports::{EntryAuthors, FinancialReport, ReportEntry, ReportKind,
 use api_types::values::{Decimal, Uint64};
 use compliance_jobs::AccountingCalendar;
 use controls_state::accounting_dates::is_closing_entry;
-use controls_state::compliance::ChartEntry;
-use controls_state::compliance::default_codes::chart_entry;
+use controls_state::compliance::default_codes::ReportChart;
 use gateway::{Authors, DatedEntry, ReportCursor};
 use ledger::{TimestampNs, TransferId};
 use payments::details::Role;
@@ -54,7 +53,7 @@ pub(super) async fn fill(
     scope.before_year = query
         .is_fiscal
         .then(|| calendar.before_fiscal_year(scope.from, scope.to));
-    let chart = calendar.compliance().chart_at(scope.to.0);
+    let chart = calendar.compliance().report_chart(scope.to.0);
     if kind == ReportKind::GeneralLedger {
         let page = gateway.reads.report_entries(request, scope).await?.into_inner();
         report.restricted = page.is_restricted;
@@ -87,7 +86,7 @@ pub(super) async fn fill(
 /// With a chart, each side has the name of its account or else of its code, instead of the payer's or payee's.
 fn entry_view(
     calendar: &AccountingCalendar,
-    chart: Option<&[ChartEntry]>,
+    chart: Option<ReportChart<'_>>,
     entry: &DatedEntry,
 ) -> ReportEntry {
     let (transfer, facts) = (&entry.row.transfer, entry.row.facts.as_deref());
@@ -99,7 +98,7 @@ fn entry_view(
         [(0, transfer.debit_account_id), (1, transfer.credit_account_id)].map(|(side, id)| {
             let party = parties.map(|it| it[side]);
             let fallback = || {
-                let line = chart_entry(chart?, entry.codes[side]?);
+                let line = chart?.entry(entry.codes[side]?);
                 party?.account_number.clone().or_else(|| Some(line?.name.clone()))
             };
             ReportParty {

@@ -4,8 +4,7 @@ use api::error::ApiError;
 use api_types::reports::{LineRole, ReportAmounts, ReportKind, ReportLine, ReportSection, UNCLASSIFIED};
 use api_types::values::{Decimal, SignedDecimal};
 use compliance_jobs::Posted;
-use controls_state::compliance::ChartEntry;
-use controls_state::compliance::default_codes::chart_entry;
+use controls_state::compliance::default_codes::ReportChart;
 use gateway::Movement;
 use ledger::{AccountId, SignedAmount};
 
@@ -45,8 +44,8 @@ pub(super) fn require_addable(totals: &Posted) -> Result<(), ApiError> {
     }
 }
 
-pub(super) fn type_of(chart: &[ChartEntry], code: u16) -> &str {
-    chart_entry(chart, code).map_or(UNCLASSIFIED, |it| &it.account_type)
+pub(super) fn type_of(chart: ReportChart<'_>, code: u16) -> &str {
+    chart.entry(code).map_or(UNCLASSIFIED, |it| &it.account_type)
 }
 
 pub(super) fn signed(value: i128) -> SignedDecimal {
@@ -82,7 +81,7 @@ impl Sums {
 /// One line for each movement that is not zero.
 pub(super) fn classify(
     kind: ReportKind,
-    chart: &[ChartEntry],
+    chart: ReportChart<'_>,
     movements: &[Movement],
 ) -> Result<Vec<Line>, ApiError> {
     let mut lines = Vec::new();
@@ -113,7 +112,7 @@ pub(super) fn remove_earnings(sections: &mut Vec<ReportSection>) {
 /// The report's sections and its result.
 pub(super) fn group(
     kind: ReportKind,
-    chart: &[ChartEntry],
+    chart: ReportChart<'_>,
     lines: &[Line],
     is_restricted: bool,
 ) -> (Vec<ReportSection>, Option<SignedDecimal>) {
@@ -131,7 +130,7 @@ pub(super) fn group(
             total.opening += line.sums.opening;
             total.debits += line.sums.debits;
             total.credits += line.sums.credits;
-            let entry = chart_entry(chart, line.code).filter(|_| line.name.is_empty());
+            let entry = chart.entry(line.code).filter(|_| line.name.is_empty());
             shown.push(ReportLine {
                 code: line.code.into(),
                 role: line.role,

@@ -1,8 +1,9 @@
 //! Activates newer rules versions, and has an upgraded ledger adopt their defaults.
 
 use crate::{AuthError, Controls, Request};
+use controls_state::compliance::default_codes;
 use controls_state::{Action, FAIL_CLOSED_SINCE};
-use ledger::{ActorId, RULES_VERSION};
+use ledger::{ActorId, Code, RULES_VERSION};
 use node::{Preconditions, Reply, RequestBody, ShardId};
 use runtime::tasks::{AsyncTasks, Schedule};
 use std::time::Duration;
@@ -111,8 +112,22 @@ impl Controls {
                     ledgers_in_use.insert(it.ledger.0);
                 }
             }
-            self.submit_as_system(Action::AdoptDefaults { ledgers_in_use })
-                .await?;
+            let mut codes_in_use = std::collections::BTreeSet::new();
+            for code in default_codes::ALL {
+                let filter = history::Filter {
+                    code: Code(code),
+                    limit: 1,
+                    ..history::Filter::default()
+                };
+                if !self.node.query_accounts(filter).await?.items.is_empty() {
+                    codes_in_use.insert(code);
+                }
+            }
+            self.submit_as_system(Action::AdoptDefaults {
+                ledgers_in_use,
+                codes_in_use,
+            })
+            .await?;
         }
         Ok(())
     }

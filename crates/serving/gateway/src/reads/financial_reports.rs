@@ -8,7 +8,6 @@ use crate::{AuthError, Filtered, Page, PageToken, Reads, Request};
 use boxed_async::boxed;
 use compliance_jobs::{AccountingCalendar, CodeTotals, DatedBooks, Posted, sum_by_code};
 use controls_state::compliance::Period;
-use controls_state::compliance::default_codes::chart_entry;
 use evidence::record::SubjectKind;
 use history::{Filter, Order};
 use jiff::civil::Date;
@@ -403,7 +402,10 @@ impl Reads {
             totals
         }));
         let controls = self.node.controls();
-        let entry = chart_entry(controls.compliance().chart_at(cuts[1].time.0), account.code.0);
+        let entry = controls
+            .compliance()
+            .report_chart(cuts[1].time.0)
+            .entry(account.code.0);
         let is_result = entry.is_some_and(|it| matches!(&*it.account_type, "income" | "expense"));
         let earlier_years = totals.get(2).copied().filter(|_| is_result).unwrap_or_default();
         let [opening, closing] = [totals[0], totals[1]].map(|it| Posted {

@@ -3,7 +3,6 @@
 use super::{AccountOpening, invalid};
 use crate::writes::account_numbers::NumberPlan;
 use crate::{AccountLabel, AuthError, NumberRefusal, Request, Writes};
-use controls_state::compliance::default_codes::chart_entry;
 use ledger::{AccountId, EncryptedMetadata, LedgerDescription};
 use node::AccountParts;
 use payment_model::AccountRef;
@@ -119,11 +118,22 @@ impl Writes {
     }
 
     fn check_default_code(&self, index: usize, opening: &AccountOpening) -> Result<(), AuthError> {
+        // Before its first block, a ledger has neither a chart nor accounts, and shows no defaults yet.
+        if !opening.has_default_code || self.node.status().height.0 == 0 {
+            return Ok(());
+        }
         let (controls, code) = (self.node.controls(), opening.account.code.0);
-        let listed = chart_entry(controls.compliance().chart(), code).map(|it| &it.account_type);
-        if opening.has_default_code && listed != chart_entry(&[], code).map(|it| &it.account_type) {
+        // The upgrade would take the new account for one of an earlier release.
+        if !controls.has_safe_defaults() {
+            return Err(AuthError::RulesNotActive);
+        }
+        if !controls
+            .compliance()
+            .report_chart(u64::MAX)
+            .has_default_type(code)
+        {
             let detail = format!(
-                "stands for the code {code}, which has another type in the chart of accounts; give `code`"
+                "stands for the code {code}, which the chart of accounts or an account from before the upgrade uses otherwise; give `code`"
             );
             return Err(invalid(index, "kind", detail));
         }

@@ -4,6 +4,7 @@
 use crate::error::ApiError;
 use crate::operations::RequiredNode::{Reader, Writer};
 use crate::operations::{Operation, RequiredShard, RestBinding, SMALL_BODY_BYTES_MAX};
+use crate::rest::account_openings::create_accounts;
 use crate::rest::endpoint::Endpoint;
 use crate::rest::input::Input;
 use crate::rest::params;
@@ -15,7 +16,7 @@ use crate::service::call::Call;
 use crate::service::page::Kind;
 use crate::service::state::ApiState;
 use crate::views;
-use api_types::accounts::{AccountPage, AccountResults, Balance, CreateAccounts, StoredAccount};
+use api_types::accounts::{AccountPage, Balance, StoredAccount};
 use api_types::ledgers::{DescribeLedger, DescribeLedgerResult, LedgerList, TrialBalance};
 use api_types::queries::{Lookup, Query as QueryTransfers, QueryAccounts};
 use api_types::transactions::{CreateTransaction, StoredTransaction, TransactionResult};
@@ -137,49 +138,6 @@ fn fill_ids<E>(
         derived_ids[position] = Some(id);
     }
     derived_ids
-}
-
-async fn create_accounts(
-    state: ApiState,
-    call: Call,
-    mut input: Input<CreateAccounts>,
-) -> RestResult<AccountResults> {
-    let body = input.read(&state, &call).await?;
-    let (mut batch, is_opening) = requests::parse_accounts(&body.bytes)?;
-    if is_opening || !batch.indexes_without_id.is_empty() && !input.headers.contains_key("idempotency-key") {
-        return Box::pin(super::account_openings::open(
-            state, call, input, body.bytes, batch,
-        ))
-        .await;
-    }
-    let kind_and_count = (RequestKind::Accounts, batch.events.len());
-    let key = state.request_key(&call, &input.headers, kind_and_count).await?;
-    let ids = fill_ids(
-        key.as_ref(),
-        &mut batch,
-        |key, accounts| {
-            (0u32..)
-                .take(accounts.len())
-                .map(|index| key.derived_id(index))
-                .collect()
-        },
-        |account, id| account.id = AccountId(id),
-    );
-    let events = state
-        .gateway
-        .build_accounts(call.deadline, batch.events, batch.metadata)
-        .await?;
-    let replies = state
-        .gateway
-        .writes
-        .create_accounts(call.auth_request(), events, key.as_ref())
-        .await?;
-    let results = replies
-        .iter()
-        .zip(ids)
-        .map(|(reply, id)| views::account_result(reply, id))
-        .collect();
-    rendered_response(&views::Results { results })
 }
 
 async fn create_transfers(

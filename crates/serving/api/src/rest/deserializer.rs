@@ -27,7 +27,11 @@ pub fn from_body_with_nulls<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiEr
 
 /// Parses a value that was found at `path`.
 pub fn from_raw<T: DeserializeOwned>(json: &RawJson, path: Path<'_>) -> Result<T, ApiError> {
-    deserialize_value(PhantomData, Some(parse(json.0.as_bytes())?), path)
+    from_value(parse(json.0.as_bytes())?, path)
+}
+
+pub(super) fn from_value<T: DeserializeOwned>(value: Value<'_>, path: Path<'_>) -> Result<T, ApiError> {
+    deserialize_value(PhantomData, Some(value), path)
 }
 
 fn deserialize_value<'de, S: DeserializeSeed<'de>>(

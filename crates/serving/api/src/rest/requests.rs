@@ -1,7 +1,9 @@
 //! Parses and validates REST request bodies into ledger types. Performs no I/O.
 
+mod accounts;
 mod transfers;
 
+pub use accounts::{ACCOUNT_FIELDS, parse_accounts};
 pub use transfers::{ParsedTransfer, TRANSFER_FIELDS, parse_transfer, parse_transfers};
 
 use crate::error::ApiError;
@@ -12,40 +14,13 @@ use crate::service::reference::check_reference;
 use crate::service::time;
 use gateway::{OpenLedger, PaymentText, PostingNames, StatedPayment};
 use ledger::{
-    Account, AccountFlags, AccountId, Amount, Balances, Code, EVENTS_PER_REQUEST_MAX, LedgerDescription,
-    LedgerId, Posting, Side, TimestampNs, TransactionHead,
+    AccountId, Amount, Code, EVENTS_PER_REQUEST_MAX, LedgerDescription, LedgerId, Posting, Side, TimestampNs,
+    TransactionHead,
 };
 use std::sync::Arc;
-use wire::flags;
 
-/// The position of the first field of an account that the ledger does not store as it is.
-const FIRST_OPENING_FIELD: usize = 13;
 /// The code of a transfer or a transaction that states none.
 const DEFAULT_CODE: Code = Code(1);
-
-/// Fields of an account.
-pub const ACCOUNT_FIELDS: [&str; 20] = [
-    "id",
-    "debits_pending",
-    "debits_posted",
-    "credits_pending",
-    "credits_posted",
-    "user_data_128",
-    "user_data_64",
-    "user_data_32",
-    "ledger",
-    "code",
-    "flags",
-    "timestamp",
-    "metadata",
-    "currency",
-    "kind",
-    "name",
-    "aliases",
-    "account_number",
-    "customer",
-    "overdraft_limit",
-];
 
 /// Fields of a transaction.
 pub const TRANSACTION_FIELDS: [&str; 13 + DETAIL_COUNT] = with_detail_names(&[
@@ -96,9 +71,7 @@ pub const DESCRIPTION_FIELDS: [&str; 3] = ["name", "currency", "scale"];
 pub struct Batch<E> {
     /// In request order.
     pub events: Vec<E>,
-    /// For accounts: event index and metadata in stored form, in ascending index order.
-    pub metadata: Vec<(u32, String)>,
-    /// For transfers: the same, including their details.
+    /// Event index, and metadata including the details, in ascending index order.
     pub stated: Vec<(u32, StatedPayment)>,
     /// For transfers: event index and reference, in ascending index order.
     pub references: Vec<(u32, String)>,
@@ -302,7 +275,6 @@ fn parse_batch<'a, const N: usize, E>(
     let elements = parse_array_body(body, array_name)?;
     let mut batch = Batch {
         events: Vec::with_capacity(elements.len()),
-        metadata: Vec::new(),
         stated: Vec::new(),
         references: Vec::new(),
         open_ledgers: Vec::new(),
@@ -318,51 +290,6 @@ fn parse_batch<'a, const N: usize, E>(
         read_rest(&reader, index, &mut batch)?;
     }
     Ok(batch)
-}
-
-/// `{"accounts": […]}`, and whether it lacks a code or has fields that only `account_openings` reads.
-pub fn parse_accounts(body: &[u8]) -> Result<(Batch<Account>, bool), ApiError> {
-    let is_opening = std::cell::Cell::new(false);
-    let batch = parse_batch(
-        body,
-        "accounts",
-        &ACCOUNT_FIELDS,
-        read_account,
-        |fields, index, batch| {
-            let mut opening_fields = fields.values[FIRST_OPENING_FIELD..].iter();
-            if opening_fields.any(Option::is_some) || fields.value("code").is_none() {
-                is_opening.set(true);
-            }
-            batch
-                .metadata
-                .extend(fields.metadata()?.map(|json| (index, json)));
-            Ok(())
-        },
-    )?;
-    Ok((batch, is_opening.get()))
-}
-
-fn read_account(fields: &FieldReader<'_, '_, { ACCOUNT_FIELDS.len() }>) -> Result<Account, ApiError> {
-    Ok(Account {
-        id: AccountId(fields.id("id")?),
-        balances: Balances {
-            debits_pending: Amount(fields.u128("debits_pending")?),
-            debits_posted: Amount(fields.u128("debits_posted")?),
-            credits_pending: Amount(fields.u128("credits_pending")?),
-            credits_posted: Amount(fields.u128("credits_posted")?),
-        },
-        user_data_128: fields.id("user_data_128")?,
-        user_data_64: fields.u64("user_data_64")?,
-        user_data_32: fields.small_integer("user_data_32", u32::MAX)?,
-        ledger: LedgerId(fields.small_integer("ledger", u32::MAX)?),
-        code: fields.code()?,
-        flags: AccountFlags::from_bits_retain(
-            fields
-                .value("flags")
-                .map_or(Ok(0), |(value, path)| value.flags(&path, flags::account_names()))?,
-        ),
-        timestamp: fields.import_timestamp()?,
-    })
 }
 
 /// A calendar day.

@@ -11,7 +11,6 @@ pub(crate) use parts::PartsPlan;
 
 use crate::accounts::{AccountFacts, account_event, new_account_event};
 use crate::action::{DESCRIBE_ACCOUNT, DESCRIBE_LEDGER, SET_ACCOUNT_NUMBER, SET_OVERDRAFT};
-use crate::name_screening::holder;
 use crate::writes::operations::WriteOptions;
 use crate::{AccountLabel, AuthError, Filtered, Request, RequestKey, Write, WriteResult, Writes};
 use boxed_async::boxed;
@@ -64,6 +63,12 @@ impl AccountOpening {
     #[must_use]
     pub fn has_parts(&self) -> bool {
         !self.parts().is_empty()
+    }
+
+    /// Whether the ledger's own fields say everything about it.
+    #[must_use]
+    pub fn is_plain(&self) -> bool {
+        self.currency.is_none() && !self.has_default_code && !self.has_parts()
     }
 
     fn number_in_currency(&self) -> Option<AccountNumber> {
@@ -276,27 +281,6 @@ impl Writes {
             WriteResult::Accounts(replies) => Ok(replies.into_inner()),
             _ => Err(AuthError::Internal),
         }
-    }
-
-    /// The write path's screening stage for accounts with parts. It also hands the parts to the sequencer.
-    pub(crate) async fn screen_with_parts(
-        &self,
-        request: Request<'_>,
-        write: &Write,
-        plan: &PartsPlan,
-        preconditions: &mut Preconditions,
-    ) -> Result<(), AuthError> {
-        let mut subjects = Vec::new();
-        for at in write.metadata() {
-            subjects.push(holder(write.accounts()[at.index as usize].id.0, &at.sealed));
-        }
-        subjects.extend(plan.texts.iter().map(|(id, text)| holder(id.0, text)));
-        preconditions.screened = self.screen(request, subjects).await?;
-        preconditions.missing_accounts.extend(&plan.missing_accounts);
-        if plan.parts != node::AccountParts::default() {
-            preconditions.account_parts = Some(Box::new(plan.parts.clone()));
-        }
-        Ok(())
     }
 
     /// `plan` keeps only the texts, so that a hit freezes its account in the step that opens it. `later` has the parts.

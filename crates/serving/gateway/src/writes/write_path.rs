@@ -116,10 +116,11 @@ impl Writes {
         &self,
         request: Request<'_>,
         write: &Write,
-        is_refund: bool,
+        options: &WriteOptions,
     ) -> Result<Option<Screened>, AuthError> {
         let subjects = match write {
             Write::Transfers(transfers) => {
+                let is_refund = options.is_refund;
                 let (screened, named) = self
                     .screen_transfers(request, transfers, &transfers.texts, is_refund)
                     .await?;
@@ -129,10 +130,13 @@ impl Writes {
                 }
                 return Ok(screened);
             }
-            Write::Accounts(Events { events, metadata }) => metadata
-                .iter()
-                .map(|at| holder(events[at.index as usize].id.0, &at.sealed))
-                .collect(),
+            Write::Accounts(Events { events, metadata }) => {
+                let stated = metadata
+                    .iter()
+                    .map(|at| holder(events[at.index as usize].id.0, &at.sealed));
+                let parts = options.parts_plan.iter().flat_map(|plan| &plan.texts);
+                stated.chain(parts.map(|(id, text)| holder(id.0, text))).collect()
+            }
             Write::Ledger(_) => Vec::new(),
         };
         self.screen(request, subjects).await
@@ -250,14 +254,10 @@ impl<'a> Admission<'a> {
     /// Searches the sanctions lists. The sequencer refuses what was hit.
     async fn screen(&mut self) -> Result<(), AuthError> {
         if let Some(plan) = &self.options.parts_plan {
-            let Self { writes, request, .. } = *self;
-            return Box::pin(writes.screen_with_parts(request, &self.write, plan, &mut self.preconditions))
-                .await;
+            plan.add_to(&mut self.preconditions);
         }
         if self.writes.node.is_screening_on() {
-            let screened = self
-                .writes
-                .screen_write(self.request, &self.write, self.options.is_refund);
+            let screened = self.writes.screen_write(self.request, &self.write, &self.options);
             self.preconditions.screened = Box::pin(screened).await?;
         }
         Ok(())

@@ -145,11 +145,9 @@ fn every_id_field_accepts_a_uuid() {
         transfer.user_data_128,
     ];
     assert_eq!(parsed_ids, [id; 5]);
-    let body = format!(r#"{{"accounts":[{{"id":"{uuid}"}}]}}"#);
-    assert_eq!(
-        parse_accounts(body.as_bytes()).unwrap().0.events[0].id,
-        AccountId(id)
-    );
+    let body = format!(r#"{{"accounts":[{{"id":"{uuid}","ledger":1,"customer":"{uuid}"}}]}}"#);
+    let account = parse_accounts(body.as_bytes()).unwrap()[0].account;
+    assert_eq!([account.id.0, account.user_data_128], [id; 2]);
     assert_eq!(
         parse_ids(format!(r#"{{"ids":["{uuid}"]}}"#).as_bytes()),
         Ok(vec![id])
@@ -240,6 +238,17 @@ fn invalid_queries_are_rejected_with_a_reason() {
     );
     let rfc3339_filter = parse_body(r#"{"timestamp_max":"1970-01-01T00:00:01Z"}"#).unwrap();
     assert_eq!(rfc3339_filter.timestamp_max, TimestampNs(1_000_000_000));
+}
+
+#[test]
+fn only_plain_accounts_leave_a_missing_ledger_to_the_result_code() {
+    let plain = parse_accounts(br#"{"accounts":[{"id":1,"code":1}]}"#).unwrap();
+    assert!(plain[0].is_plain());
+    let body = br#"{"accounts":[{"id":1,"code":1},{"currency":"EUR"}]}"#;
+    assert_eq!(
+        error_text(parse_accounts(body)),
+        "/accounts/0/currency: is missing; give it, or `ledger`"
+    );
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::{AccountOpening, invalid};
 use crate::writes::account_numbers::NumberPlan;
 use crate::{AccountLabel, AuthError, NumberRefusal, Request, Writes};
 use ledger::{AccountId, EncryptedMetadata, LedgerDescription};
-use node::AccountParts;
+use node::{AccountParts, Preconditions};
 use payment_model::AccountRef;
 use records::Collection;
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 pub(crate) struct PartsPlan {
     pub(super) parts: AccountParts,
     /// What screening reads of the parts.
-    pub(super) texts: Vec<(AccountId, EncryptedMetadata)>,
+    pub(crate) texts: Vec<(AccountId, EncryptedMetadata)>,
     /// The hashes of the numbers, and the ids that derive from them.
     pub(super) missing_accounts: Vec<AccountId>,
 }
@@ -35,6 +35,14 @@ enum Stored {
 }
 
 impl PartsPlan {
+    /// Hands the parts to the sequencer.
+    pub(crate) fn add_to(&self, preconditions: &mut Preconditions) {
+        preconditions.missing_accounts.extend(&self.missing_accounts);
+        if self.parts != AccountParts::default() {
+            preconditions.account_parts = Some(Box::new(self.parts.clone()));
+        }
+    }
+
     /// Takes everything but the texts.
     pub(super) fn take_parts(&mut self) -> Self {
         Self {

@@ -21,12 +21,14 @@ pub struct Cut {
 
 /// Whether the last entry follows new accounts without a gap in time, and with only their hits, markers and other parts in between.
 fn ends_with_part_of_accounts(entries: &[Entry]) -> bool {
-    use ChangeKind::{AccountLabel, AccountNumber, CreateAccounts, DescribeLedger, Finding, RaiseOverdraft};
+    use ChangeKind::{
+        AccountLabel, AccountNumber, Approve, CreateAccounts, DescribeLedger, Finding, RaiseOverdraft,
+    };
     for [previous, entry] in entries.array_windows().rev() {
         let is_part = node::is_marker_command(&entry.command)
             || matches!(
                 entry.command.kinds().first(),
-                Some(AccountLabel | AccountNumber | DescribeLedger | Finding | RaiseOverdraft)
+                Some(AccountLabel | AccountNumber | Approve | DescribeLedger | Finding | RaiseOverdraft)
             );
         if !is_part || entry.timestamp.0 != previous.last_event_timestamp().0 + 1 {
             return false;

@@ -13,6 +13,7 @@ use crate::{
 };
 use access_state::{Access, Change};
 use ledger::{ActorId, TimestampNs};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Proposal {
@@ -142,7 +143,10 @@ impl Controls {
                 proposal,
                 is_released,
             } => self.end_review(now, *proposal, *is_released),
-            Action::UseApproval { proposal } => self.use_approval(*proposal, now),
+            Action::UseApproval { proposal, overdrafts } => {
+                self.use_approval(*proposal, now);
+                self.set_approved_overdrafts(access, now, *proposal, overdrafts);
+            }
             Action::Recovery(action) => self.apply_recovery(access, now, actor, action),
             Action::Compliance(action) => {
                 self.outdate_relaxing(now, action);
@@ -218,6 +222,30 @@ impl Controls {
                 }
                 self.outdate_proposals(now, subject.item());
             }
+        }
+    }
+
+    /// The limits come from the proposal, so its maker cannot choose others.
+    fn set_approved_overdrafts(
+        &mut self,
+        access: &Access,
+        now: TimestampNs,
+        id: u64,
+        accounts: &BTreeSet<u128>,
+    ) {
+        let Some(proposal) = self.proposal(id).cloned() else {
+            return;
+        };
+        let Content::Setting(Setting::Allow(operation)) = &proposal.request.content else {
+            return;
+        };
+        for &(account, limit) in operation
+            .openings
+            .iter()
+            .filter(|(account, _)| accounts.contains(account))
+        {
+            let setting = Setting::Compliance(ComplianceSetting::Overdraft { account, limit });
+            self.set(access, now, proposal.maker, &setting);
         }
     }
 

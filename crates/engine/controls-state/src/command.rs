@@ -121,6 +121,9 @@ pub enum Action {
     UseApproval {
         /// The proposal's number.
         proposal: u64,
+        /// Those of its [accounts](crate::Operation::openings) that now get their approved overdraft limit.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        overdrafts: BTreeSet<u128>,
     },
     /// A step of recovery from lost history.
     Recovery(RecoveryAction),
@@ -239,6 +242,7 @@ impl Command {
             Action::Executed { .. } => ledger::SHARDS_SINCE,
             Action::AuditIntents(_) => crate::AUDIT_INTENTS_SINCE,
             Action::Suspend { .. } => crate::suspensions::SUSPENSIONS_SINCE,
+            Action::UseApproval { overdrafts, .. } if !overdrafts.is_empty() => crate::FAIL_CLOSED_SINCE,
             Action::UseApproval { .. } | Action::Recovery(_) => ledger::RECOVERY_SINCE,
             Action::Set(setting) => setting.first_rules_version(),
             Action::OpenCase {

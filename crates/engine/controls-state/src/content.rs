@@ -84,6 +84,9 @@ pub struct Operation {
     pub kind: ChangeKind,
     /// What the approver sees. It must determine the operation.
     pub difference: Difference,
+    /// The accounts that it opens, each with its overdraft limit or 0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub openings: Vec<(u128, u128)>,
 }
 
 /// Something that needs approval but is stored outside the replicated state.
@@ -168,6 +171,7 @@ impl Setting {
             Self::Compliance(ComplianceSetting::Overdraft { .. }) => ledger::OVERDRAFTS_SINCE,
             Self::Compliance(_) => ledger::COMPLIANCE_SINCE,
             Self::Privacy(_) => ledger::PRIVACY_SINCE,
+            Self::Allow(operation) if !operation.openings.is_empty() => crate::FAIL_CLOSED_SINCE,
             Self::Allow(_) | Self::BeginReplay(_) | Self::WaiveReplay => ledger::RECOVERY_SINCE,
         }
     }

@@ -193,7 +193,7 @@ impl Controls {
                 let checked = self.compliance.check(action, self.approval.is_some());
                 checked.map_err(Refusal::Compliance)
             }
-            Action::UseApproval { proposal } => {
+            Action::UseApproval { proposal, .. } => {
                 let proposal = self
                     .proposal(*proposal)
                     .filter(|it| it.maker == actor && it.is_payable(now));

@@ -18,6 +18,8 @@ pub struct AccountParts {
     pub labels: Vec<PutDocument>,
     /// In minor units.
     pub overdraft_limits: Vec<(AccountId, u128)>,
+    /// The approved proposal that allows the opening. Its use is journaled last, and sets the overdraft limits.
+    pub approval: Option<u64>,
 }
 
 impl AccountParts {
@@ -29,6 +31,7 @@ impl AccountParts {
         self.numbers.retain(|it| ids.contains(&it.account));
         self.labels.retain(|it| ids.contains(&AccountId(it.key)));
         self.overdraft_limits.retain(|(id, _)| ids.contains(id));
+        self.approval = self.approval.filter(|_| !ids.is_empty());
     }
 
     /// The requests that store the parts, in the order of the fields.
@@ -36,14 +39,23 @@ impl AccountParts {
     pub fn into_requests(self) -> Vec<RequestBody> {
         let numbers = Vec::from_iter(self.numbers.into_iter().map(NumberEntry::into_document));
         let documents = [numbers, self.labels].into_iter().filter(|it| !it.is_empty());
-        let limits = self.overdraft_limits.into_iter().map(|(id, limit)| {
-            let setting = ComplianceSetting::Overdraft { account: id.0, limit };
-            let action = Action::Set(Setting::Compliance(setting));
-            RequestBody::Controls(Box::new(controls_state::Command::new(0, action)))
-        });
+        let limits = self.overdraft_limits.into_iter();
+        let actions = match self.approval {
+            Some(proposal) => {
+                let overdrafts = limits.map(|(id, _)| id.0).collect();
+                vec![Action::UseApproval { proposal, overdrafts }]
+            }
+            None => limits
+                .map(|(id, limit)| ComplianceSetting::Overdraft { account: id.0, limit })
+                .map(|setting| Action::Set(Setting::Compliance(setting)))
+                .collect(),
+        };
+        let commands = actions
+            .into_iter()
+            .map(|it| Box::new(controls_state::Command::new(0, it)));
         (self.ledgers.into_iter().map(RequestBody::DescribeLedger))
             .chain(documents.map(RequestBody::PutDocuments))
-            .chain(limits)
+            .chain(commands.map(RequestBody::Controls))
             .collect()
     }
 }

@@ -23,6 +23,7 @@ async fn open_with_parts(
         numbers: Vec::new(),
         labels: vec![label(2), label(3)],
         overdraft_limits: vec![(AccountId(2), limit), (AccountId(3), limit)],
+        approval: None,
     };
     let preconditions = Preconditions {
         account_parts: Some(Box::new(parts)),

@@ -274,7 +274,7 @@ pub struct NewAccount {
     /// Your id of the account's owner. It is stored as `user_data_128`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub customer: Option<Id>,
-    /// How far a customer may be overdrawn. It needs the permission `compliance`, and is refused while approval is on.
+    /// How far a customer may be overdrawn. It needs the permission `compliance`, and approval while that is on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overdraft_limit: Option<MinorUnits>,
     /// The account's ledger, instead of `currency`; must not be 0. Each ledger holds one currency or asset.

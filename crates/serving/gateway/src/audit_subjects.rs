@@ -96,7 +96,7 @@ impl Enforcer {
         match action {
             Action::Approve { proposal: id, .. }
             | Action::Reject { proposal: id, .. }
-            | Action::UseApproval { proposal: id }
+            | Action::UseApproval { proposal: id, .. }
             | Action::CloseCase { case: id, .. }
             | Action::Set(Setting::Compliance(ComplianceSetting::ClearHit { case: id, .. }))
             | Action::Set(Setting::Compliance(ComplianceSetting::ReopenHit { case: id, .. }))

@@ -5,7 +5,7 @@ use crate::controls::rules_activation::unexpected_reply;
 use crate::{AuthError, Caller, Enforcer, Request};
 use access_state::ActorKind;
 use controls_state::contract::{Approval, ChangeKind};
-use controls_state::{Action, Proposal, Setting, WaitKind};
+use controls_state::{Action, Operation, Proposal, Setting, WaitKind};
 use data_encoding::BASE64;
 use ledger::{AccountId, ActorId, Height};
 use node::{Preconditions, Proposer, Reply, RequestBody, SubmitError};
@@ -74,20 +74,35 @@ impl Enforcer {
         let Some(difference) = difference.filter(|_| is_protected) else {
             return change.await;
         };
-        let operation = controls_state::Operation { kind, difference };
-        let maker = request.caller.actor().map_or(0, |user| user.number);
-        match self
-            .node
-            .controls()
-            .approval_of(maker, &operation, self.node.ledger_time())
-        {
-            Some(proposal) => self
-                .act(request, Action::UseApproval { proposal })
-                .await
-                .map(drop)?,
-            None => self.set_or_propose(request, Setting::Allow(operation)).await?,
+        let operation = Operation {
+            kind,
+            difference,
+            openings: Vec::new(),
+        };
+        if let Some(proposal) = self.require_approval(request, operation).await? {
+            let overdrafts = Default::default();
+            self.act(request, Action::UseApproval { proposal, overdrafts })
+                .await?;
         }
         change.await
+    }
+
+    /// The approved proposal that lets the caller perform an operation, or `None` if approval is off. Without one, the
+    /// operation becomes a proposal, and the error names that.
+    pub(crate) async fn require_approval(
+        &self,
+        request: Request<'_>,
+        operation: Operation,
+    ) -> Result<Option<u64>, AuthError> {
+        let maker = request.caller.actor().map_or(0, |user| user.number);
+        let approval = self
+            .node
+            .controls()
+            .approval_of(maker, &operation, self.node.ledger_time());
+        if approval.is_none() {
+            self.set_or_propose(request, Setting::Allow(operation)).await?;
+        }
+        Ok(approval)
     }
 
     /// Like [`Self::set_control`], for a setting whose approval does nothing until its maker returns. It is therefore safe to

@@ -18,24 +18,18 @@ impl Bank {
         self.admin.request_when_available("POST", "/v1/accounts", &body).1
     }
 
-    /// One person cannot open an account with an overdraft limit, nor with a number that a mapping calls foreign.
+    /// The overdraft limit makes the opening need a second person.
     pub fn open_in_one_call(&mut self) {
         let id = self.new_id();
         let mut account = opening(id);
         account["overdraft_limit"] = json!(5);
-        let refusal = self.request_opening(&account);
-        assert_eq!(refusal["status"], 400, "{refusal}");
+        let proposal = self.propose("POST", "/v1/accounts", &json!({ "accounts": [account] }));
         let found = self.post("/v1/accounts/lookup", &json!({ "ids": [id.to_string()] }));
-        assert_eq!(found["accounts"], json!([]), "a refusal left an account");
+        assert_eq!(found["accounts"], json!([]), "a proposal left an account");
 
-        let mut account = opening(id);
-        if refusal["pointer"] == "/accounts/0/account_number" {
-            account.as_object_mut().unwrap().remove("account_number");
-        }
+        self.environment.approve(&proposal);
         assert_eq!(self.request_opening(&account)["results"][0]["result"], "created");
-        if account["account_number"].is_null() {
-            self.give_number(id);
-        }
+        assert_eq!(self.get(&format!("/v1/accounts/{id}"))["overdraft_limit"], "5");
         self.model.opened_in_one_call.push(id);
     }
 

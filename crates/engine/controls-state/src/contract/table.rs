@@ -47,7 +47,7 @@ contracts! {
     AdoptDefaults "Give an upgraded ledger the defaults of its new rules version":
         Internal, Replicated, System, None, None;
     CreateAccounts "Create accounts":
-        Replayed, Local, Never("moves no money"), AccountKey, Account;
+        Replayed, Local, Beforehand("one has an overdraft limit, or a name or number that needs approval"), AccountKey, Account;
     CreateTransfers "Transfers, holds, captures and refunds":
         Replayed, Local, If("an amount rule applies"), AccountKey, Transfer;
     DescribeLedger "Describe a ledger":

@@ -6,6 +6,9 @@ use crate::{AccountParts, NodeError, Request, Screened, SubmitError};
 use ledger::{AccountNumber, ActorId, Archive, LedgerDescription, TimestampNs};
 use state::Command;
 
+/// More than the timestamps that the accounts and their parts can take. An approval must not expire among them.
+const OPENING_NS_MAX: u64 = 1_000_000;
+
 fn commands_of(actor: ActorId, parts: AccountParts) -> impl Iterator<Item = Command> {
     parts.into_requests().into_iter().map(move |body| {
         let deadline = None;
@@ -47,14 +50,15 @@ impl<A: Archive> Sequencer<A> {
         if parts.ledgers.iter().any(is_described) {
             return Ok(Some(SubmitError::PreconditionFailed));
         }
+        let end = TimestampNs(self.state.next_timestamp(now).0 + OPENING_NS_MAX);
         for command in commands_of(actor, parts.clone()) {
             if let Some(refusal) = self.state.shard_refusal(&self.history, now, &command)? {
                 return Ok(Some(refusal.into()));
             }
-            if let Some(refusal) = self.state.controls_refusal(now, &command) {
+            if let Some(refusal) = self.state.controls_refusal(end, &command) {
                 return Ok(Some(SubmitError::ControlsRefused(refusal)));
             }
-            // The sender sends no part that needs approval, so approval was turned on since.
+            // The sender has an approval for each part that needs one, so approval was turned on since.
             let reason = self
                 .state
                 .approval_requirement(&self.history, now, command.guarded())?;

@@ -147,14 +147,22 @@ impl Controls {
         request: Request<'_>,
         operation: &Operation,
     ) -> Result<Option<bool>, AuthError> {
+        // The accounts of an opening do not exist yet, so no policy can single them out.
+        if matches!(
+            operation.kind,
+            ChangeKind::PaymentMapping | ChangeKind::CreateAccounts
+        ) {
+            return Ok(Some(
+                self.reads.write_result_filter(request.caller).shows_all_totals(),
+            ));
+        }
         if has_encrypted_lines(operation) {
             let accounts: Vec<_> = encrypted_lines(&operation.difference.after)
                 .map(|(id, _)| id)
                 .collect();
             return self.reads.shows_accounts(request, &accounts).await.map(Some);
         }
-        let is_mapping = operation.kind == ChangeKind::PaymentMapping;
-        Ok(is_mapping.then(|| self.reads.write_result_filter(request.caller).shows_all_totals()))
+        Ok(None)
     }
 
     /// Whether the caller may read the accounts that a proposed setting is about. An approver must.

@@ -3,6 +3,7 @@
 //! It runs on shard 0, which stores the parts. Every refusal comes before the first account. If all the accounts belong to shard 0
 //! too, one block holds everything. Otherwise the parts follow the accounts, and a retry adds those that an interruption left out.
 
+mod approval;
 mod ledgers;
 pub(crate) mod locks;
 mod parts;
@@ -81,7 +82,8 @@ fn invalid(index: usize, field: &str, detail: impl Into<String>) -> AuthError {
 }
 
 impl Writes {
-    /// Opens accounts, of which at most [`records::DOCUMENTS_PER_COMMAND_MAX`] may have parts. A refused part refuses them all.
+    /// Opens accounts, of which at most [`records::DOCUMENTS_PER_COMMAND_MAX`] may have parts. A refused part refuses them all,
+    /// and a part that needs approval makes the request a proposal.
     #[boxed]
     pub async fn open_accounts(
         &self,
@@ -91,6 +93,9 @@ impl Writes {
     ) -> Result<Filtered<Vec<OpenedAccount>>, AuthError> {
         let (mut openings, mut key) = (openings, key);
         self.assign_ids(request, &mut openings, key.as_ref()).await?;
+        if key.is_none() {
+            self.reuse_proposed_ids(request, &mut openings)?;
+        }
         let mut result = Err(OUTDATED);
         while matches!(result, Err(AuthError::Submit(SubmitError::PreconditionFailed))) {
             result = self.try_opening(request, &openings, key.as_mut()).await;
@@ -176,6 +181,9 @@ impl Writes {
         let metadata = (0..).zip(&openings);
         let metadata = Vec::from_iter(metadata.filter_map(|(index, it)| Some((index, it.metadata.clone()?))));
         let events = self.build_accounts(request.deadline, accounts, metadata).await?;
+        if plan.needs_approval {
+            plan.parts.approval = self.approval_for(request, stated).await?;
+        }
         if let Some(key) = &mut key {
             key.marked_request = Some(Box::new(self.marked_request(&openings)));
         }

@@ -1,6 +1,6 @@
 //! Opening an account with its currency, name, number and overdraft limit in one call.
 
-use super::approvals::enable_approval;
+use super::approvals::{approve, enable_approval, proposal_of};
 use super::bank::{Bank, result_names, transfer};
 use super::compliance::{LISTED, cases};
 use super::payment_files::{MAPPING, send_file};
@@ -306,7 +306,7 @@ async fn each_part_needs_the_permission_of_its_own_operation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_part_that_needs_approval_refuses_the_opening() {
+async fn a_part_that_needs_approval_makes_the_opening_a_proposal() {
     let bank = Bank::empty().await;
     bank.put_as_root("/v1/payment-mapping", json!({ "mapping": MAPPING }))
         .await;
@@ -317,22 +317,73 @@ async fn a_part_that_needs_approval_refuses_the_opening() {
     bank.as_root("/v1/customers/8/freeze", json!({ "reason": "order" }))
         .await
         .ok();
-    enable_approval(&bank).await;
-    for (changes, field) in [
-        (json!({ "account_number": "C4" }), "overdraft_limit"),
-        (json!({ "overdraft_limit": null }), "account_number"),
-        (
-            json!({ "overdraft_limit": null, "account_number": "C4", "customer": 8 }),
-            "name",
-        ),
+    let [_, approver] = enable_approval(&bank).await;
+    let mut proposals = Vec::new();
+    for changes in [
+        json!({ "account_number": "C4" }),
+        json!({ "overdraft_limit": null }),
+        json!({ "overdraft_limit": null, "account_number": "C4", "customer": 8 }),
     ] {
-        let problem = bank.open(&[ann(changes)]).await.problem(400);
-        assert_eq!(problem["pointer"], format!("/accounts/0/{field}"));
+        let request = [ann(changes)];
+        let proposal = proposal_of(&bank.open(&request).await);
+        assert_eq!(proposal_of(&bank.open(&request).await), proposal);
+        proposals.push(proposal);
+    }
+    let shown = bank
+        .get(&approver, &format!("/v1/proposals/{}", proposals[0]))
+        .await
+        .ok()
+        .to_string();
+    for fact in [
+        "Ann Example",
+        "C4",
+        "EUR",
+        "customer 7",
+        "overdraft limit of 50 minor units",
+    ] {
+        assert!(shown.contains(fact), "{shown}");
+    }
+    approve(&bank, &approver, &proposals[0]).await.ok();
+    for other in [json!({ "overdraft_limit": 51 }), json!({ "currency": "USD" })] {
+        let mut account = ann(other);
+        account["account_number"] = json!("C4");
+        assert_ne!(proposal_of(&bank.open(&[account]).await), proposals[0]);
     }
     assert_eq!(bank.account_count().await, 1);
     assert_eq!(result_names(&bank.open(&earlier).await), "exists");
-    let own = ann(json!({ "overdraft_limit": null, "account_number": "C4" }));
+    for expected in ["created", "exists"] {
+        let response = bank.open(&[ann(json!({ "account_number": "C4" }))]).await;
+        assert_eq!(result_names(&response), expected);
+    }
+    let stored = bank.read("/v1/accounts/4").await;
+    assert_eq!(
+        json!([
+            stored["name"],
+            stored["account_number"],
+            stored["overdraft_limit"]
+        ]),
+        json!(["Ann Example", "C4", "50"])
+    );
+    let own = ann(json!({ "id": 5, "overdraft_limit": null, "account_number": "C5" }));
     assert_eq!(result_names(&bank.open(&[own]).await), "created");
+
+    // An approval serves once, also for a request without an id.
+    let without_id = [ann(json!({ "id": null, "account_number": null }))];
+    let proposal = proposal_of(&bank.open(&without_id).await);
+    assert_eq!(proposal_of(&bank.open(&without_id).await), proposal);
+    approve(&bank, &approver, &proposal).await.ok();
+    assert_eq!(result_names(&bank.open(&without_id).await), "created");
+    assert_ne!(proposal_of(&bank.open(&without_id).await), proposal);
+
+    // A part that is refused after the approval leaves nothing.
+    let late = [ann(json!({ "id": 6, "account_number": "C6" }))];
+    let proposal = proposal_of(&bank.open(&late).await);
+    approve(&bank, &approver, &proposal).await.ok();
+    let rival = ann(json!({ "id": 9, "overdraft_limit": null, "account_number": "C6" }));
+    assert_eq!(result_names(&bank.open(&[rival]).await), "created");
+    bank.open(&late).await.problem(409);
+    assert_eq!(bank.account_count().await, 5);
+    assert_eq!(bank.server.node.controls().compliance().overdraft(6).limit, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -17,6 +17,8 @@ pub(crate) struct PartsPlan {
     pub(crate) texts: Vec<(AccountId, EncryptedMetadata)>,
     /// The hashes of the numbers, and the ids that derive from them.
     pub(super) missing_accounts: Vec<AccountId>,
+    /// Whether the operation of any part would need a second person.
+    pub(super) needs_approval: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -47,8 +49,8 @@ impl PartsPlan {
     pub(super) fn take_parts(&mut self) -> Self {
         Self {
             parts: std::mem::take(&mut self.parts),
-            texts: Vec::new(),
             missing_accounts: std::mem::take(&mut self.missing_accounts),
+            ..Self::default()
         }
     }
 }
@@ -62,14 +64,6 @@ impl AccountOpening {
         ];
         parts.into_iter().flatten().collect()
     }
-}
-
-/// An approver must see the account that a part is for, so no proposal can precede the account.
-fn needs_approval(index: usize, field: &str, route: &str) -> AuthError {
-    let detail = format!(
-        "needs approval; open the account without it, and then set it with PUT /v1/accounts/{{id}}/{route}"
-    );
-    invalid(index, field, detail)
 }
 
 impl Writes {
@@ -97,16 +91,14 @@ impl Writes {
             };
             for part in parts {
                 match part {
-                    Part::Label(label) => self.add_label(&mut plan, index, opening, label)?,
+                    Part::Label(label) => self.add_label(&mut plan, opening, label)?,
                     Part::Number(number) => {
                         let twin = self.add_number(&mut plan, index, opening, number)?;
                         twins.extend(twin.map(|twin| (index, twin)));
                     }
-                    Part::OverdraftLimit(_) if self.node.is_approval_enabled() => {
-                        return Err(needs_approval(index, "overdraft_limit", "overdraft"));
-                    }
                     Part::OverdraftLimit(limit) => {
-                        plan.parts.overdraft_limits.push((opening.account.id, limit))
+                        plan.needs_approval |= self.node.is_approval_enabled();
+                        plan.parts.overdraft_limits.push((opening.account.id, limit));
                     }
                 }
             }
@@ -151,7 +143,6 @@ impl Writes {
     fn add_label(
         &self,
         plan: &mut PartsPlan,
-        index: usize,
         opening: &AccountOpening,
         label: &AccountLabel,
     ) -> Result<(), AuthError> {
@@ -160,9 +151,7 @@ impl Writes {
         let compliance = controls.compliance();
         let is_frozen = compliance.freeze(id.0).is_some()
             || compliance.lacks_customer_freeze(id.0, opening.account.user_data_128);
-        if is_frozen && controls.approval().is_some() {
-            return Err(needs_approval(index, "name", "label"));
-        }
+        plan.needs_approval |= is_frozen && controls.approval().is_some();
         let screened =
             compliance_jobs::with_birth_date(serde_json::json!(label), opening.metadata.as_deref());
         plan.texts
@@ -192,9 +181,7 @@ impl Writes {
         if plan.parts.numbers.iter().any(|it| it.hash == entry.hash) {
             return Err(refused(NumberRefusal::Taken));
         }
-        if self.number_needs_approval(stated)? {
-            return Err(needs_approval(index, "account_number", "number"));
-        }
+        plan.needs_approval |= self.number_needs_approval(stated)?;
         plan.texts.push((entry.account, entry.number.clone()));
         plan.missing_accounts.push(AccountId(entry.hash));
         self.make_part_erasable(entry.account, &mut entry.number)?;

@@ -23,8 +23,8 @@ pub struct Posting {
     pub amount: Decimal,
 }
 
-/// One debit or credit of a new transaction. It needs `account_id` or `account_number`. It needs `ledger` or `currency`, unless
-/// the transaction has a `currency`.
+/// One debit or credit of a new transaction. It needs `account_id` or `account_number`. A number also needs a `ledger` or a
+/// `currency`, which may be that of the transaction.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 #[schemars(deny_unknown_fields)]
 pub struct PostingInput {
@@ -35,7 +35,7 @@ pub struct PostingInput {
     /// The account's IBAN or other number, in place of `account_id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub account_number: Option<String>,
-    /// The account's ledger.
+    /// Default: the account's ledger.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ledger: Option<u32>,
     /// The code of the ledger's currency, such as EUR, in place of `ledger`.

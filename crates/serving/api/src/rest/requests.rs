@@ -349,20 +349,9 @@ fn posting_names(
     index: usize,
     default_currency: Option<&str>,
 ) -> Result<Option<PostingNames>, ApiError> {
-    for (field, name, has_default) in [
-        ("account_id", "account_number", false),
-        ("ledger", "currency", default_currency.is_some()),
-    ] {
-        match (fields.value(field), fields.value(name)) {
-            (Some(_), Some((_, path))) => {
-                return Err(path.invalid(format!("cannot be combined with `{field}`")));
-            }
-            (None, None) if !has_default => {
-                return Err(
-                    Path::Key(&fields.path, field).invalid(format!("is missing; give it, or `{name}`"))
-                );
-            }
-            _ => {}
+    for (field, name) in [("account_id", "account_number"), ("ledger", "currency")] {
+        if let (Some(_), Some((_, path))) = (fields.value(field), fields.value(name)) {
+            return Err(path.invalid(format!("cannot be combined with `{field}`")));
         }
     }
     let currency = match (fields.text("currency")?, fields.value("ledger")) {
@@ -371,13 +360,20 @@ fn posting_names(
         (None, Some(_)) => None,
     };
     let account_number = fields.text("account_number")?;
-    Ok(
-        (account_number.is_some() || currency.is_some()).then_some(PostingNames {
-            index,
-            account_number,
-            currency,
-        }),
-    )
+    let has_ledger = fields.value("ledger").is_some();
+    if account_number.is_none() && fields.value("account_id").is_none() {
+        return Err(Path::Key(&fields.path, "account_id").invalid("is missing; give it, or `account_number`"));
+    }
+    // One number can name an account in each currency.
+    if account_number.is_some() && currency.is_none() && !has_ledger {
+        return Err(Path::Key(&fields.path, "currency")
+            .invalid("is missing; an `account_number` needs it, or `ledger`"));
+    }
+    Ok((account_number.is_some() || !has_ledger).then_some(PostingNames {
+        index,
+        account_number,
+        currency,
+    }))
 }
 
 fn parse_posting(fields: &PostingReader<'_, '_>) -> Result<Posting, ApiError> {

@@ -5,11 +5,11 @@
 
 use crate::{AuthError, NamedAccount, Request, Writes};
 use boxed_async::boxed;
-use ledger::{AccountId, LedgerId, Posting, Transfer};
+use ledger::{AccountId, LedgerId, Posting, Side, Transfer};
 use payment_model::{AccountNumber, AccountRef};
 use std::collections::BTreeMap;
 
-/// What a posting states in place of its account's id or its ledger.
+/// What a posting states in place of its account's id or its ledger. With neither name, it takes the ledger of its account.
 #[derive(Clone, Debug)]
 pub struct PostingNames {
     /// The posting's position.
@@ -49,10 +49,78 @@ fn parse_number(text: &str, pointer: &str) -> Result<AccountRef, AuthError> {
         .map_err(|error| AuthError::invalid_field(pointer, format!("is not valid: {error}")))
 }
 
+/// The first ledger whose debits and credits differ, or are too large to add. Postings without a ledger do not count.
+fn unbalanced_ledger(postings: &[Posting]) -> Option<LedgerId> {
+    let mut sums = BTreeMap::<u32, [u128; 2]>::new();
+    for posting in postings.iter().filter(|it| it.ledger.0 != 0) {
+        let [debits, credits] = sums.entry(posting.ledger.0).or_default();
+        let sum = match posting.side {
+            Side::Debit => debits,
+            Side::Credit => credits,
+        };
+        *sum = sum.saturating_add(posting.amount.0);
+    }
+    sums.into_iter()
+        .find(|(_, [debits, credits])| debits != credits || *debits == u128::MAX)
+        .map(|(ledger, _)| LedgerId(ledger))
+}
+
+/// Gives each of the `open` postings its `own` ledger. One without gets the ledger that lacks a posting, so that the refusal is
+/// about its account and not about the sums.
+fn fill_ledgers(postings: &mut [Posting], open: &[usize], own: &[Option<LedgerId>]) {
+    for (index, ledger) in open.iter().zip(own) {
+        postings[*index].ledger = ledger.unwrap_or(LedgerId(0));
+    }
+    let first = postings.iter().map(|it| it.ledger).find(|it| it.0 != 0);
+    let fallback = unbalanced_ledger(postings).or(first).unwrap_or(LedgerId(1));
+    for (index, ledger) in open.iter().zip(own) {
+        postings[*index].ledger = ledger.unwrap_or(fallback);
+    }
+}
+
 impl Writes {
     /// Fills in the accounts and ledgers of the postings that have names.
     #[boxed]
     pub async fn resolve_postings(
+        &self,
+        request: Request<'_>,
+        postings: &mut [Posting],
+        names: &[PostingNames],
+    ) -> Result<(), AuthError> {
+        let has_no_name = |it: &&PostingNames| it.account_number.is_none() && it.currency.is_none();
+        let open = Vec::from_iter(names.iter().filter(has_no_name).map(|it| it.index));
+        if open.len() < names.len() {
+            self.resolve_names(request, postings, names).await?;
+        }
+        if !open.is_empty() {
+            self.take_ledgers_of_accounts(request, postings, &open).await?;
+        }
+        Ok(())
+    }
+
+    /// The request is not authorized yet, and an unbalanced transaction is refused with the number of a ledger. In that case, only
+    /// the accounts that the caller may read decide.
+    async fn take_ledgers_of_accounts(
+        &self,
+        request: Request<'_>,
+        postings: &mut [Posting],
+        open: &[usize],
+    ) -> Result<(), AuthError> {
+        let ids = Vec::from_iter(open.iter().map(|index| postings[*index].account));
+        let facts = self.account_facts(request.deadline, &ids).await?;
+        let mut own = Vec::from_iter(facts.iter().map(|it| it.map(|it| LedgerId(it.ledger))));
+        fill_ledgers(postings, open, &own);
+        if unbalanced_ledger(postings).is_some() {
+            let filter = self.reads.write_result_filter(request.caller);
+            for ((ledger, id), facts) in own.iter_mut().zip(ids).zip(facts) {
+                *ledger = ledger.filter(|_| filter.shows_totals(id, facts));
+            }
+            fill_ledgers(postings, open, &own);
+        }
+        Ok(())
+    }
+
+    async fn resolve_names(
         &self,
         request: Request<'_>,
         postings: &mut [Posting],

@@ -106,6 +106,42 @@ async fn kinds_and_a_currency_suffice_for_payments_and_reports() {
     ]);
     assert_eq!(json!(lines), expected);
 
+    let dollars =
+        [11, 12].map(|id| json!({ "id": id, "currency": "USD", "kind": "liability", "customer": 7 }));
+    assert_eq!(result_names(&bank.open(&dollars).await), "created created");
+    let exchange = |id: u32, payee: u128| {
+        let legs = [
+            (customer, "debit", 5),
+            (fees, "credit", 5),
+            (11, "debit", 6),
+            (payee, "credit", 6),
+        ];
+        let postings = legs.map(|(account, side, amount)| {
+            json!({ "account_id": account.to_string(), "side": side, "amount": amount })
+        });
+        json!({ "id": id, "postings": postings })
+    };
+    for expected in ["committed", "already_committed"] {
+        let booked = bank.as_root("/v1/transactions", exchange(20, 12)).await.ok();
+        assert_eq!(booked["result"], expected);
+    }
+    assert_eq!(bank.read("/v1/accounts/12").await["balance"], "6");
+    let missing = bank.as_root("/v1/transactions", exchange(21, 13)).await;
+    assert_eq!(missing.problem(422)["result"], "credit_account_not_found");
+
+    // A key that may not read the accounts gets the same default, but no error tells it their ledger.
+    let blind = bank.create_service_account("blind", &["teller"]).await;
+    bank.set_policies(r#"forbid (principal in Role::"teller", action in Action::"read_books", resource) when { context.account.owner == "7" };"#).await;
+    bank.post(&blind, "/v1/transactions", exchange(22, 12)).await.ok();
+    let unbalanced = json!({ "id": 23, "postings": [
+        { "account_id": 11, "side": "debit", "amount": 1 }, { "account_id": 12, "side": "credit", "amount": 2 },
+    ] });
+    let problem = bank.post(&blind, "/v1/transactions", unbalanced).await.json();
+    assert!(
+        problem["detail"].as_str().unwrap().contains("of ledger 1 are"),
+        "{problem}"
+    );
+
     let chart = json!({ "accounts": [{ "code": 65501, "name": "Travel", "account_type": "expense" }] });
     bank.put_as_root("/v1/chart-of-accounts", chart).await;
     assert_eq!(

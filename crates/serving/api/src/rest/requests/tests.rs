@@ -252,7 +252,9 @@ fn only_plain_accounts_leave_a_missing_ledger_to_the_result_code() {
 }
 
 #[test]
-fn every_posting_field_is_required() {
+fn a_posting_needs_a_side_an_amount_and_a_currency_for_its_number() {
+    let body = br#"{"id":"1","postings":[{"account_number":"C1","side":"debit","amount":1}]}"#;
+    assert!(error_text(parse_transaction(body)).starts_with("/postings/0/currency: is missing"));
     let body = br#"{"id":"1","postings":[{"account_id":1,"ledger":1,"side":"debit"}]}"#;
     assert_eq!(
         error_text(parse_transaction(body)),

@@ -119,12 +119,35 @@ async fn the_first_account_brings_its_ledger() {
     book_twice(
         &console,
         "/console/accounts/new",
-        &[("name", "Till"), ("ledger", "new"), ("currency", "eur")],
+        &[
+            ("name", "Till"),
+            ("ledger", "new"),
+            ("currency", "eur"),
+            ("customer", "7"),
+            ("overdraft_limit", "5"),
+        ],
     )
     .await;
     let accounts = console.rest("POST", "/v1/accounts/query", json!({})).await;
     assert_eq!(accounts["accounts"].as_array().unwrap().len(), 1);
-    assert_eq!(accounts["accounts"][0]["name"], "Till");
+    let it = &accounts["accounts"][0];
+    assert_eq!(
+        json!([it["name"], it["code"], it["user_data_128"], it["overdraft_limit"]]),
+        json!(["Till", 65502, "7", "500"])
+    );
+    let (path, fees) = ("/console/accounts/new", [("ledger", "978"), ("kind", "income")]);
+    let with_limit = [fees[0], fees[1], ("overdraft_limit", "5")];
+    assert_eq!(
+        preview(&console, &console.root_key, path, &with_limit)
+            .await
+            .status,
+        422
+    );
+    book_twice(&console, path, &fees).await;
+    let income = console
+        .rest("POST", "/v1/accounts/query", json!({ "code": 65505 }))
+        .await;
+    assert_eq!(income["accounts"][0]["user_data_128"], "0");
     assert_eq!(
         console.rest("GET", "/v1/ledgers", Value::Null).await["ledgers"][0]["currency"],
         "EUR"

@@ -220,8 +220,14 @@ impl Draft {
 
     /// A positive amount in the minor units of a ledger.
     pub(super) fn amount(&mut self, name: &str, ledger: u32) -> Option<u128> {
-        let (v, scale) = (&self.v, self.directory.scale(ledger));
-        let text = amount::without_currency(self.get(name), &self.directory.currency(v, ledger));
+        let currency = self.directory.currency(&self.v, ledger);
+        self.amount_in(name, &currency, self.directory.scale(ledger))
+    }
+
+    /// Like [`Self::amount`], for a ledger that may not exist yet.
+    pub(super) fn amount_in(&mut self, name: &str, currency: &str, scale: usize) -> Option<u128> {
+        let v = &self.v;
+        let text = amount::without_currency(self.get(name), currency);
         let message = match amount::parse(v.language, &text, scale) {
             Ok(0) => t!(v, "amount-error-zero"),
             Ok(amount) => return Some(amount),

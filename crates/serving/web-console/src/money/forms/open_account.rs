@@ -3,25 +3,26 @@
 use super::draft::WHOLE_FORM;
 use super::{Change, Check, Draft, MoneyForm, Plan, Subject};
 use crate::compliance::monitoring;
-use crate::money::account::kind_key;
 use crate::money::directory::ledger_name;
 use crate::money::{label, resolver};
 use crate::problem::{Problem, refusal};
 use crate::ui;
 use crate::visitor::Visitor;
 use api_types::account_numbers::{LookupAccountNumbers, NumberInCurrency, NumberRoutes};
-use api_types::accounts::{AccountPage, CreateAccounts, NewAccount};
+use api_types::accounts::{AccountKind, AccountPage, CreateAccounts, NewAccount};
 use api_types::compliance::monitoring::{MonitoringStatus, SetMonitoring};
 use api_types::ledgers::{DescribeLedger, Ledger};
 use api_types::queries::Query;
 use api_types::reports::{ChartAccount, ChartOfAccounts};
-use api_types::values::{Decimal, Id};
+use api_types::values::{Decimal, Id, MinorUnits};
 use axum::http::StatusCode;
 use maud::{Html, html};
 
 const NEW_LEDGER: &str = "new";
 const SCALE_MAX: u32 = 18;
 const STRUCTURING: &str = "structuring";
+/// The choice of an account without a kind, and so without a limit.
+const UNLIMITED: &str = "unlimited";
 
 pub(super) struct OpenAccount;
 
@@ -188,15 +189,46 @@ async fn check_number(draft: &mut Draft, ledger: &Ledger) -> Option<()> {
     draft.reject("account_number", message)
 }
 
-/// The owner of the account that the form names. A new customer is identified by the id of their first account.
-async fn owner(draft: &mut Draft) -> Option<Id> {
-    if draft.get("from").is_empty() {
-        return Some(Id(draft.id()));
+fn chosen_kind(draft: &Draft) -> Option<AccountKind> {
+    let name = draft.get("kind");
+    let kind = AccountKind::ALL.iter().copied().find(|it| it.name() == name);
+    kind.or((name != UNLIMITED).then_some(AccountKind::Customer))
+}
+
+fn kind_label(v: &Visitor, kind: Option<AccountKind>) -> String {
+    match kind {
+        Some(AccountKind::Customer) => t!(v, "account-kind-of-customer"),
+        Some(AccountKind::Asset) => t!(v, "account-kind-asset"),
+        Some(AccountKind::Liability) => t!(v, "account-kind-liability"),
+        Some(AccountKind::Equity) => t!(v, "account-kind-equity"),
+        Some(AccountKind::Income) => t!(v, "account-kind-income"),
+        Some(AccountKind::Expense) => t!(v, "account-kind-expense"),
+        None => t!(v, "account-kind-unlimited"),
     }
-    match draft.account("from", None).await?.user_data_128.0 {
-        0 => draft.reject("from", t!(draft.v, "customer-error-no-owner")),
-        owner => Some(Id(owner)),
+}
+
+/// The customer that the form names, by id or by one of their accounts. A new customer is identified by the id of their first
+/// account, and the bank's own accounts have no customer.
+async fn owner(draft: &mut Draft, kind: Option<AccountKind>) -> Option<Id> {
+    match (draft.get("customer").is_empty(), draft.get("from").is_empty()) {
+        (true, true) => matches!(kind, None | Some(AccountKind::Customer)).then(|| Id(draft.id())),
+        (true, false) => match draft.account("from", None).await?.user_data_128.0 {
+            0 => draft.reject("from", t!(draft.v, "customer-error-no-owner")),
+            owner => Some(Id(owner)),
+        },
+        (false, is_only_choice) => match draft.get("customer").parse::<u128>() {
+            Ok(id) if id > 0 && is_only_choice => Some(Id(id)),
+            _ => draft.reject("customer", t!(draft.v, "account-customer-id-error")),
+        },
     }
+}
+
+fn overdraft_limit(draft: &mut Draft, kind: Option<AccountKind>, ledger: &Ledger) -> Option<u128> {
+    draft.params.given("overdraft_limit")?;
+    if kind != Some(AccountKind::Customer) {
+        return draft.reject("overdraft_limit", t!(draft.v, "account-overdraft-hint"));
+    }
+    draft.amount_in("overdraft_limit", &ledger.currency, ledger.scale.into())
 }
 
 /// The chart of accounts, or `None` if the visitor cannot read it.
@@ -219,7 +251,9 @@ impl Subject for Chart {
 fn code_field(draft: &Draft, chart: &Chart) -> ui::Field {
     let known = chart.0.as_deref().unwrap_or_default();
     if known.is_empty() {
-        return draft.code_field();
+        return draft
+            .field("code", t!(draft.v, "money-code"))
+            .hint(t!(draft.v, "account-code-hint"));
     }
     let prompt = (String::new(), t!(draft.v, "account-code-suggest"));
     let codes = known
@@ -230,21 +264,18 @@ fn code_field(draft: &Draft, chart: &Chart) -> ui::Field {
         .options(std::iter::once(prompt).chain(codes))
 }
 
-/// The chosen code, or else the chart's first one for the kind of account. The confirmation carries it.
-fn chosen_code(draft: &mut Draft, chart: &Chart) -> Option<u16> {
+/// The chosen code, or else the chart's first one for the kind. The confirmation carries it. Without either, the kind has its own.
+fn chosen_code(draft: &mut Draft, chart: &Chart, kind: Option<AccountKind>) -> Option<u16> {
     let known = chart.0.as_deref().unwrap_or_default();
-    if draft.get("code").is_empty() && !known.is_empty() {
-        let account_type = match draft.get("kind") {
-            "asset" => Some("asset"),
-            "unlimited" => None,
-            _ => Some("liability"),
+    if draft.get("code").is_empty() {
+        let account_type = match kind {
+            Some(AccountKind::Customer) => "liability",
+            // The chart's first liability usually holds the customers' deposits.
+            Some(AccountKind::Liability) => return None,
+            Some(kind) => kind.name(),
+            None => return draft.reject("code", t!(draft.v, "account-code-choose")),
         };
-        let Some(entry) = known
-            .iter()
-            .find(|it| Some(it.account_type.as_str()) == account_type)
-        else {
-            return draft.reject("code", t!(draft.v, "account-code-choose"));
-        };
+        let entry = known.iter().find(|it| it.account_type == account_type)?;
         draft.params.set("code", entry.code.to_string());
     }
     draft.code()
@@ -274,11 +305,8 @@ impl MoneyForm for OpenAccount {
         t!(v, "open-account")
     }
 
-    fn prefill(draft: &mut Draft, chart: &Chart) {
-        // The default code is safe only in a ledger without a chart.
-        if !chart.0.as_ref().is_some_and(Vec::is_empty) {
-            draft.params.set("code", "");
-        }
+    fn prefill(draft: &mut Draft, _: &Chart) {
+        draft.params.set("code", "");
     }
 
     fn fields(draft: &Draft, chart: &Chart) -> Html {
@@ -293,8 +321,8 @@ impl MoneyForm for OpenAccount {
             .then(|| (NEW_LEDGER.to_owned(), t!(v, "ledger-new")));
         // A wrong currency cannot be corrected later, so none of several is preselected.
         let prompt = (draft.directory.ledgers.len() > 1).then(|| (String::new(), t!(v, "ledger-choose")));
-        let kinds =
-            ["customer", "asset", "unlimited"].map(|kind| (kind, t!(v, &format!("account-kind-{kind}"))));
+        let kinds = AccountKind::ALL.iter().copied().map(Some).chain([None]);
+        let kinds = kinds.map(|kind| (kind.map_or(UNLIMITED, AccountKind::name), kind_label(v, kind)));
         html! {
             @if v.can("describeAccount") { (label::fields(v, &draft.params)) }
             @if v.can("setAccountNumber") { (draft.field("account_number", t!(v, "account-iban")).hint(t!(v, "account-iban-hint"))) }
@@ -302,23 +330,28 @@ impl MoneyForm for OpenAccount {
             @if v.can("describeLedger") { (new_ledger_fields(draft)) }
             (draft.field("kind", t!(v, "account-kind")).options(kinds).hint(t!(v, "account-kind-hint")))
             (draft.account_field("from", draft.field("from", t!(v, "customer-existing")).hint(t!(v, "customer-existing-hint"))))
+            (draft.field("customer", t!(v, "account-customer-id")).hint(t!(v, "account-customer-id-hint")))
+            @if v.can("setOverdraft") {
+                (draft.field("overdraft_limit", t!(v, "account-overdraft")).hint(t!(v, "account-overdraft-hint")))
+            }
             (code_field(draft, chart))
         }
     }
 
     async fn plan(draft: &mut Draft, chart: &Chart) -> Option<Plan> {
-        let (code, ledger) = (chosen_code(draft, chart), chosen_ledger(draft).await?);
+        let kind = chosen_kind(draft);
+        let (code, ledger) = (chosen_code(draft, chart, kind), chosen_ledger(draft).await?);
         if label::validity(&draft.params) != [true; 2] {
             return None;
         }
         check_number(draft, &ledger).await?;
         let monitoring_changes = monitoring_changes(draft, &ledger).await?;
-        let owner = owner(draft).await?;
-        let described_code = describe_code(&draft.v, chart, code?);
-        let flags: &[&str] = match draft.get("kind") {
-            "asset" => &["credits_must_not_exceed_debits"],
-            "unlimited" => &[],
-            _ => &["debits_must_not_exceed_credits"],
+        // These record their errors in the draft, which discards the plan.
+        let customer = owner(draft, kind).await;
+        let overdraft_limit = overdraft_limit(draft, kind, &ledger);
+        let described_code = match code {
+            Some(code) => describe_code(&draft.v, chart, code),
+            None => html! { (t!(draft.v, "account-code-of-kind")) },
         };
         let (v, id, label) = (&draft.v, draft.id(), label::body(&draft.params));
         let is_new_ledger = draft.directory.ledger(ledger.ledger).is_none();
@@ -331,8 +364,9 @@ impl MoneyForm for OpenAccount {
             name: label.name,
             aliases: label.aliases,
             account_number: draft.params.given("account_number").map(Into::into),
-            customer: Some(owner),
-            flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
+            kind,
+            customer,
+            overdraft_limit: overdraft_limit.map(MinorUnits),
             ..NewAccount::default()
         };
         let aliases = label::aliases(&draft.params);
@@ -351,7 +385,17 @@ impl MoneyForm for OpenAccount {
                 t!(v, "ledger-scale"),
                 html! { @if is_new_ledger { (ledger.scale) } },
             ),
-            (t!(v, "account-kind"), html! { (t!(v, kind_key(&account.flags))) }),
+            (t!(v, "account-kind"), html! { (kind_label(v, kind)) }),
+            (
+                t!(v, "account-overdraft"),
+                html! {
+                    @if let Some(limit) = overdraft_limit { (v.amount(limit, ledger.scale.into())) " " bdi { (ledger.currency) } }
+                },
+            ),
+            (
+                t!(v, "account-customer-id"),
+                ui::user_text(draft.params.given("customer")),
+            ),
             (
                 t!(v, "customer-existing"),
                 ui::user_text(draft.params.given("from")),

@@ -4,7 +4,7 @@ use crate::admin_client::AdminClient;
 use crate::grpc::{GrpcClient, PermissionDenied, RETRY_TIMEOUT};
 use anyhow::{Result, bail, ensure};
 use api_types::account_numbers::{LookupAccountNumbers, NumberInCurrency, NumberRoutes};
-use api_types::accounts::AccountPage;
+use api_types::accounts::{AccountPage, StoredAccount};
 use ledger::{AccountId, Amount};
 use payments::{AccountNumber, NumberState};
 use serde::Serialize;
@@ -61,11 +61,16 @@ impl GrpcClient {
         Ok(None)
     }
 
-    /// Returns the overdraft limits of those of the accounts that have one.
-    pub fn overdraft_limits(&mut self, ids: &[AccountId]) -> Result<Vec<(AccountId, Amount)>> {
+    /// Returns the accounts as REST shows them, with their names, numbers and overdraft limits.
+    pub fn stored_accounts(&mut self, ids: &[AccountId]) -> Result<Vec<StoredAccount>> {
         let body = serde_json::json!({ "ids": Vec::from_iter(ids.iter().map(ToString::to_string)) });
         let page = self.query_over_rest::<AccountPage>("/v1/accounts/lookup", &body)?;
-        let accounts = page.into_iter().flat_map(|it| it.accounts);
+        Ok(page.map(|it| it.accounts).unwrap_or_default())
+    }
+
+    /// Returns the overdraft limits of those of the accounts that have one.
+    pub fn overdraft_limits(&mut self, ids: &[AccountId]) -> Result<Vec<(AccountId, Amount)>> {
+        let accounts = self.stored_accounts(ids)?.into_iter();
         Ok(accounts
             .filter_map(|it| Some((AccountId(it.id.0), Amount(it.overdraft_limit?.0))))
             .collect())

@@ -18,7 +18,8 @@ fn one_command_opens_an_account_whose_parts_survive_a_crash() {
     node.kill();
 
     let node = Node::start_in(&data);
-    let it = node.get(&format!("/v1/accounts/{}", opened[0]["id"].as_str().unwrap()));
+    let get = format!("account get {} --json", opened[0]["id"].as_str().unwrap());
+    let it = node.run_ok(&get).json()[0].take();
     assert_eq!(
         json!([
             it["ledger"],

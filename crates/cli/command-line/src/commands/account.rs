@@ -18,8 +18,9 @@ use cli_client::books::BooksClient;
 use cli_client::grpc::{GrpcClient, RemoteArgs};
 use cli_client::id;
 use cli_client::ledger_lookup::{LedgerArg, ledger_number};
-use ledger::{AccountFlags, EVENTS_PER_REQUEST_MAX};
+use ledger::{Amount, EVENTS_PER_REQUEST_MAX};
 use serde_json::json;
+use std::collections::HashMap;
 use wire::{convert, v1 as proto};
 
 /// Create, find and freeze accounts, and show their balances and statements.
@@ -325,16 +326,25 @@ fn show_accounts(remote: &mut GrpcClient, ids: &[u128], json: bool) -> Result<bo
         .iter()
         .map(convert::account_from_wire)
         .collect::<Result<Vec<_>, _>>()?;
-    let must_have_funds = accounts
-        .iter()
-        .filter(|it| it.flags.contains(AccountFlags::DEBITS_MUST_NOT_EXCEED_CREDITS));
-    for ids in Vec::from_iter(must_have_funds.map(|it| it.id)).chunks(EVENTS_PER_REQUEST_MAX) {
-        let limits = std::collections::HashMap::<_, _>::from_iter(remote.overdraft_limits(ids)?);
-        for (value, account) in values.iter_mut().zip(&accounts) {
-            if let Some(limit) = limits.get(&account.id) {
+    for (values, accounts) in values
+        .chunks_mut(EVENTS_PER_REQUEST_MAX)
+        .zip(accounts.chunks(EVENTS_PER_REQUEST_MAX))
+    {
+        let stored = remote.stored_accounts(&Vec::from_iter(accounts.iter().map(|it| it.id)))?;
+        let stored: HashMap<u128, &StoredAccount> = stored.iter().map(|it| (it.id.0, it)).collect();
+        for (value, account) in values.iter_mut().zip(accounts) {
+            let Some(stored) = stored.get(&account.id.0) else {
+                continue;
+            };
+            for (field, text) in [("name", &stored.name), ("account_number", &stored.account_number)] {
+                if let Some(text) = text {
+                    value[field] = json!(text);
+                }
+            }
+            if let Some(limit) = stored.overdraft_limit.map(|it| Amount(it.0)) {
                 value["overdraft_limit"] = json!(limit.to_string());
                 value["available_with_overdraft"] =
-                    json!(account.balances.available_with_overdraft(*limit).to_string());
+                    json!(account.balances.available_with_overdraft(limit).to_string());
             }
         }
     }

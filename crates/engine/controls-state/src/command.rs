@@ -6,7 +6,7 @@ use crate::privacy::PrivacyAction;
 use crate::recovery::RecoveryAction;
 use crate::{AuditBatch, CaseKind, Content, ExternalSubject, LogIdentity, NewProposal, Setting};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// An action and its sender.
@@ -121,6 +121,9 @@ pub enum Action {
     UseApproval {
         /// The proposal's number.
         proposal: u64,
+        /// Those of its [accounts](crate::Operation::openings) that now get their approved overdraft limit.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        overdrafts: BTreeSet<u128>,
     },
     /// A step of recovery from lost history.
     Recovery(RecoveryAction),
@@ -134,7 +137,10 @@ pub enum Action {
     /// Gives an upgraded ledger the [safe defaults](crate::Controls::has_safe_defaults).
     AdoptDefaults {
         /// The ledgers that have accounts on any shard.
-        ledgers_in_use: std::collections::BTreeSet<u32>,
+        ledgers_in_use: BTreeSet<u32>,
+        /// The [default codes](crate::compliance::default_codes) that have accounts on any shard.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        codes_in_use: BTreeSet<u16>,
     },
 }
 
@@ -237,6 +243,7 @@ impl Command {
             Action::Executed { .. } => ledger::SHARDS_SINCE,
             Action::AuditIntents(_) => crate::AUDIT_INTENTS_SINCE,
             Action::Suspend { .. } => crate::suspensions::SUSPENSIONS_SINCE,
+            Action::UseApproval { overdrafts, .. } if !overdrafts.is_empty() => crate::FAIL_CLOSED_SINCE,
             Action::UseApproval { .. } | Action::Recovery(_) => ledger::RECOVERY_SINCE,
             Action::Set(setting) => setting.first_rules_version(),
             Action::OpenCase {

@@ -3,6 +3,7 @@
 //! It runs on shard 0, which stores the parts. Every refusal comes before the first account. If all the accounts belong to shard 0
 //! too, one block holds everything. Otherwise the parts follow the accounts, and a retry adds those that an interruption left out.
 
+mod approval;
 mod ledgers;
 pub(crate) mod locks;
 mod parts;
@@ -11,7 +12,6 @@ pub(crate) use parts::PartsPlan;
 
 use crate::accounts::{AccountFacts, account_event, new_account_event};
 use crate::action::{DESCRIBE_ACCOUNT, DESCRIBE_LEDGER, SET_ACCOUNT_NUMBER, SET_OVERDRAFT};
-use crate::name_screening::holder;
 use crate::writes::operations::WriteOptions;
 use crate::{AccountLabel, AuthError, Filtered, Request, RequestKey, Write, WriteResult, Writes};
 use boxed_async::boxed;
@@ -66,6 +66,12 @@ impl AccountOpening {
         !self.parts().is_empty()
     }
 
+    /// Whether the ledger's own fields say everything about it.
+    #[must_use]
+    pub fn is_plain(&self) -> bool {
+        self.currency.is_none() && !self.has_default_code && !self.has_parts()
+    }
+
     fn number_in_currency(&self) -> Option<AccountNumber> {
         Some(AccountNumber::new(self.number.as_ref()?, self.currency.as_ref()?))
     }
@@ -76,7 +82,8 @@ fn invalid(index: usize, field: &str, detail: impl Into<String>) -> AuthError {
 }
 
 impl Writes {
-    /// Opens accounts, of which at most [`records::DOCUMENTS_PER_COMMAND_MAX`] may have parts. A refused part refuses them all.
+    /// Opens accounts, of which at most [`records::DOCUMENTS_PER_COMMAND_MAX`] may have parts. A refused part refuses them all,
+    /// and a part that needs approval makes the request a proposal.
     #[boxed]
     pub async fn open_accounts(
         &self,
@@ -86,6 +93,9 @@ impl Writes {
     ) -> Result<Filtered<Vec<OpenedAccount>>, AuthError> {
         let (mut openings, mut key) = (openings, key);
         self.assign_ids(request, &mut openings, key.as_ref()).await?;
+        if key.is_none() {
+            self.reuse_proposed_ids(request, &mut openings)?;
+        }
         let mut result = Err(OUTDATED);
         while matches!(result, Err(AuthError::Submit(SubmitError::PreconditionFailed))) {
             result = self.try_opening(request, &openings, key.as_mut()).await;
@@ -171,6 +181,9 @@ impl Writes {
         let metadata = (0..).zip(&openings);
         let metadata = Vec::from_iter(metadata.filter_map(|(index, it)| Some((index, it.metadata.clone()?))));
         let events = self.build_accounts(request.deadline, accounts, metadata).await?;
+        if plan.needs_approval {
+            plan.parts.approval = self.approval_for(request, stated).await?;
+        }
         if let Some(key) = &mut key {
             key.marked_request = Some(Box::new(self.marked_request(&openings)));
         }
@@ -276,27 +289,6 @@ impl Writes {
             WriteResult::Accounts(replies) => Ok(replies.into_inner()),
             _ => Err(AuthError::Internal),
         }
-    }
-
-    /// The write path's screening stage for accounts with parts. It also hands the parts to the sequencer.
-    pub(crate) async fn screen_with_parts(
-        &self,
-        request: Request<'_>,
-        write: &Write,
-        plan: &PartsPlan,
-        preconditions: &mut Preconditions,
-    ) -> Result<(), AuthError> {
-        let mut subjects = Vec::new();
-        for at in write.metadata() {
-            subjects.push(holder(write.accounts()[at.index as usize].id.0, &at.sealed));
-        }
-        subjects.extend(plan.texts.iter().map(|(id, text)| holder(id.0, text)));
-        preconditions.screened = self.screen(request, subjects).await?;
-        preconditions.missing_accounts.extend(&plan.missing_accounts);
-        if plan.parts != node::AccountParts::default() {
-            preconditions.account_parts = Some(Box::new(plan.parts.clone()));
-        }
-        Ok(())
     }
 
     /// `plan` keeps only the texts, so that a hit freezes its account in the step that opens it. `later` has the parts.

@@ -145,11 +145,9 @@ fn every_id_field_accepts_a_uuid() {
         transfer.user_data_128,
     ];
     assert_eq!(parsed_ids, [id; 5]);
-    let body = format!(r#"{{"accounts":[{{"id":"{uuid}"}}]}}"#);
-    assert_eq!(
-        parse_accounts(body.as_bytes()).unwrap().0.events[0].id,
-        AccountId(id)
-    );
+    let body = format!(r#"{{"accounts":[{{"id":"{uuid}","ledger":1,"customer":"{uuid}"}}]}}"#);
+    let account = parse_accounts(body.as_bytes()).unwrap()[0].account;
+    assert_eq!([account.id.0, account.user_data_128], [id; 2]);
     assert_eq!(
         parse_ids(format!(r#"{{"ids":["{uuid}"]}}"#).as_bytes()),
         Ok(vec![id])
@@ -243,7 +241,20 @@ fn invalid_queries_are_rejected_with_a_reason() {
 }
 
 #[test]
-fn every_posting_field_is_required() {
+fn only_plain_accounts_leave_a_missing_ledger_to_the_result_code() {
+    let plain = parse_accounts(br#"{"accounts":[{"id":1,"code":1}]}"#).unwrap();
+    assert!(plain[0].is_plain());
+    let body = br#"{"accounts":[{"id":1,"code":1},{"currency":"EUR"}]}"#;
+    assert_eq!(
+        error_text(parse_accounts(body)),
+        "/accounts/0/currency: is missing; give it, or `ledger`"
+    );
+}
+
+#[test]
+fn a_posting_needs_a_side_an_amount_and_a_currency_for_its_number() {
+    let body = br#"{"id":"1","postings":[{"account_number":"C1","side":"debit","amount":1}]}"#;
+    assert!(error_text(parse_transaction(body)).starts_with("/postings/0/currency: is missing"));
     let body = br#"{"id":"1","postings":[{"account_id":1,"ledger":1,"side":"debit"}]}"#;
     assert_eq!(
         error_text(parse_transaction(body)),

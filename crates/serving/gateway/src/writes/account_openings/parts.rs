@@ -3,9 +3,8 @@
 use super::{AccountOpening, invalid};
 use crate::writes::account_numbers::NumberPlan;
 use crate::{AccountLabel, AuthError, NumberRefusal, Request, Writes};
-use controls_state::compliance::default_codes::chart_entry;
 use ledger::{AccountId, EncryptedMetadata, LedgerDescription};
-use node::AccountParts;
+use node::{AccountParts, Preconditions};
 use payment_model::AccountRef;
 use records::Collection;
 use std::collections::BTreeSet;
@@ -15,9 +14,11 @@ use std::collections::BTreeSet;
 pub(crate) struct PartsPlan {
     pub(super) parts: AccountParts,
     /// What screening reads of the parts.
-    pub(super) texts: Vec<(AccountId, EncryptedMetadata)>,
+    pub(crate) texts: Vec<(AccountId, EncryptedMetadata)>,
     /// The hashes of the numbers, and the ids that derive from them.
     pub(super) missing_accounts: Vec<AccountId>,
+    /// Whether the operation of any part would need a second person.
+    pub(super) needs_approval: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -36,12 +37,20 @@ enum Stored {
 }
 
 impl PartsPlan {
+    /// Hands the parts to the sequencer.
+    pub(crate) fn add_to(&self, preconditions: &mut Preconditions) {
+        preconditions.missing_accounts.extend(&self.missing_accounts);
+        if self.parts != AccountParts::default() {
+            preconditions.account_parts = Some(Box::new(self.parts.clone()));
+        }
+    }
+
     /// Takes everything but the texts.
     pub(super) fn take_parts(&mut self) -> Self {
         Self {
             parts: std::mem::take(&mut self.parts),
-            texts: Vec::new(),
             missing_accounts: std::mem::take(&mut self.missing_accounts),
+            ..Self::default()
         }
     }
 }
@@ -55,14 +64,6 @@ impl AccountOpening {
         ];
         parts.into_iter().flatten().collect()
     }
-}
-
-/// An approver must see the account that a part is for, so no proposal can precede the account.
-fn needs_approval(index: usize, field: &str, route: &str) -> AuthError {
-    let detail = format!(
-        "needs approval; open the account without it, and then set it with PUT /v1/accounts/{{id}}/{route}"
-    );
-    invalid(index, field, detail)
 }
 
 impl Writes {
@@ -90,16 +91,14 @@ impl Writes {
             };
             for part in parts {
                 match part {
-                    Part::Label(label) => self.add_label(&mut plan, index, opening, label)?,
+                    Part::Label(label) => self.add_label(&mut plan, opening, label)?,
                     Part::Number(number) => {
                         let twin = self.add_number(&mut plan, index, opening, number)?;
                         twins.extend(twin.map(|twin| (index, twin)));
                     }
-                    Part::OverdraftLimit(_) if self.node.is_approval_enabled() => {
-                        return Err(needs_approval(index, "overdraft_limit", "overdraft"));
-                    }
                     Part::OverdraftLimit(limit) => {
-                        plan.parts.overdraft_limits.push((opening.account.id, limit))
+                        plan.needs_approval |= self.node.is_approval_enabled();
+                        plan.parts.overdraft_limits.push((opening.account.id, limit));
                     }
                 }
             }
@@ -119,11 +118,22 @@ impl Writes {
     }
 
     fn check_default_code(&self, index: usize, opening: &AccountOpening) -> Result<(), AuthError> {
+        // Before its first block, a ledger has neither a chart nor accounts, and shows no defaults yet.
+        if !opening.has_default_code || self.node.status().height.0 == 0 {
+            return Ok(());
+        }
         let (controls, code) = (self.node.controls(), opening.account.code.0);
-        let listed = chart_entry(controls.compliance().chart(), code).map(|it| &it.account_type);
-        if opening.has_default_code && listed != chart_entry(&[], code).map(|it| &it.account_type) {
+        // The upgrade would take the new account for one of an earlier release.
+        if !controls.has_safe_defaults() {
+            return Err(AuthError::RulesNotActive);
+        }
+        if !controls
+            .compliance()
+            .report_chart(u64::MAX)
+            .has_default_type(code)
+        {
             let detail = format!(
-                "stands for the code {code}, which has another type in the chart of accounts; give `code`"
+                "stands for the code {code}, which the chart of accounts or an account from before the upgrade uses otherwise; give `code`"
             );
             return Err(invalid(index, "kind", detail));
         }
@@ -133,7 +143,6 @@ impl Writes {
     fn add_label(
         &self,
         plan: &mut PartsPlan,
-        index: usize,
         opening: &AccountOpening,
         label: &AccountLabel,
     ) -> Result<(), AuthError> {
@@ -142,9 +151,7 @@ impl Writes {
         let compliance = controls.compliance();
         let is_frozen = compliance.freeze(id.0).is_some()
             || compliance.lacks_customer_freeze(id.0, opening.account.user_data_128);
-        if is_frozen && controls.approval().is_some() {
-            return Err(needs_approval(index, "name", "label"));
-        }
+        plan.needs_approval |= is_frozen && controls.approval().is_some();
         let screened =
             compliance_jobs::with_birth_date(serde_json::json!(label), opening.metadata.as_deref());
         plan.texts
@@ -174,9 +181,7 @@ impl Writes {
         if plan.parts.numbers.iter().any(|it| it.hash == entry.hash) {
             return Err(refused(NumberRefusal::Taken));
         }
-        if self.number_needs_approval(stated)? {
-            return Err(needs_approval(index, "account_number", "number"));
-        }
+        plan.needs_approval |= self.number_needs_approval(stated)?;
         plan.texts.push((entry.account, entry.number.clone()));
         plan.missing_accounts.push(AccountId(entry.hash));
         self.make_part_erasable(entry.account, &mut entry.number)?;

@@ -276,20 +276,22 @@ impl BooksClient {
         self.client.query_as("/v1/transactions/preview", transaction)
     }
 
-    /// Books a refund with the id `id`.
+    /// Books a refund with the id `id`. `prefers_transfer` chooses the transfer if a capture has the original's id too.
     pub fn refund(
         &self,
         id: u128,
         refund: Refund,
+        prefers_transfer: bool,
         details: PaymentDetails,
         metadata_json: Option<&str>,
     ) -> Result<Result<Response<Booking>, RefundRefusal>> {
         let id = Some(Id(id));
         let metadata = metadata_json.map(|json| Metadata(json.to_owned()));
+        let query = if prefers_transfer { "?kind=transfer" } else { "" };
         let booking = match refund {
             Refund::Part(original, amount) => {
                 let amount = MinorUnits(self.minor_units(original, amount)?);
-                let path = format!("/v1/transfers/{original}/refunds");
+                let path = format!("/v1/transfers/{original}/refunds{query}");
                 self.client.post_as(
                     &path,
                     &CreateRefund {
@@ -301,7 +303,7 @@ impl BooksClient {
                 )
             }
             Refund::Transfer(original) | Refund::AllLegs(original) => self.client.post_as(
-                &format!("/v1/transfers/{original}/reversal"),
+                &format!("/v1/transfers/{original}/reversal{query}"),
                 &CreateReversal {
                     accounting_date: None,
                     id,

@@ -60,6 +60,7 @@ impl DemoBank {
         let refund = self.books.refund(
             id.0,
             Refund::Transfer(purchase.0),
+            false,
             Default::default(),
             Some(metadata),
         )?;

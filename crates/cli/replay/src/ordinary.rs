@@ -97,7 +97,7 @@ impl Replay<'_> {
             let part = Refund::Part(refund.user_data_128, AmountArg::Minor(refund.amount.0));
             let metadata = Some(wire.metadata_json.as_str()).filter(|json| !json.is_empty());
             let response = books
-                .refund(refund.id.0, part, Default::default(), metadata)
+                .refund(refund.id.0, part, true, Default::default(), metadata)
                 .with_context(|| match has_invalid_party(wire) {
                     true => correction_advice(wire),
                     false => format!("refund {}", refund.id),

@@ -58,6 +58,9 @@ enum Action {
         /// The amount: 12.50EUR, 12.50, or 1250 in minor units.
         #[arg(long, allow_negative_numbers = true)]
         amount: AmountArg,
+        /// The argument means the transfer, although a capture, void, adjustment or refund has the same id.
+        #[arg(long)]
+        prefer_transfer: bool,
         #[command(flatten)]
         details: Box<DetailArgs>,
     },
@@ -75,6 +78,9 @@ enum Action {
         /// Atomically reverse all legs of the transaction that contains the transfer.
         #[arg(long, conflicts_with = "transaction")]
         whole_transaction: bool,
+        /// The argument means the transfer, although a capture, void, adjustment or refund has the same id.
+        #[arg(long, conflicts_with = "transaction")]
+        prefer_transfer: bool,
         #[command(flatten)]
         details: Box<DetailArgs>,
     },
@@ -195,11 +201,13 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             transfer,
             id,
             amount,
+            prefer_transfer,
             details,
         } => refund(
             &args.remote,
             *id,
             Refund::Part(*transfer, amount.clone()),
+            *prefer_transfer,
             details,
         ),
         &Action::Reverse {
@@ -207,11 +215,18 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             id,
             transaction,
             whole_transaction,
+            prefer_transfer,
             ref details,
         } => match transaction {
-            true => refund(&args.remote, id, Refund::Transaction(transfer), details),
-            false if whole_transaction => refund(&args.remote, id, Refund::AllLegs(transfer), details),
-            false => reverse_one(&args.remote, id, transfer, details),
+            true => refund(&args.remote, id, Refund::Transaction(transfer), false, details),
+            false if whole_transaction => refund(
+                &args.remote,
+                id,
+                Refund::AllLegs(transfer),
+                prefer_transfer,
+                details,
+            ),
+            false => reverse_one(&args.remote, id, transfer, prefer_transfer, details),
         },
         Action::Find { reference } => find(&args.remote, reference),
         Action::Get {
@@ -295,16 +310,29 @@ fn add_refusing_control(value: &mut Value, number: i32) {
     }
 }
 
-fn refund(remote: &RemoteArgs, id: u128, refund: Refund, details: &DetailArgs) -> Result<bool> {
-    let result = BooksClient::new(remote)?.refund(id, refund, details.to_details()?, None)?;
+fn refund(
+    remote: &RemoteArgs,
+    id: u128,
+    refund: Refund,
+    prefers_transfer: bool,
+    details: &DetailArgs,
+) -> Result<bool> {
+    let result =
+        BooksClient::new(remote)?.refund(id, refund, prefers_transfer, details.to_details()?, None)?;
     let is_booked = result.is_ok();
     let value = result.map_or_else(|refusal| json!(refusal), |booking| booking.json);
     output::print(&[value], remote.json).map(|()| is_booked)
 }
 
 /// Reverses one transfer, and warns if it has other legs.
-fn reverse_one(remote: &RemoteArgs, id: u128, transfer: u128, details: &DetailArgs) -> Result<bool> {
-    let is_booked = refund(remote, id, Refund::Transfer(transfer), details)?;
+fn reverse_one(
+    remote: &RemoteArgs,
+    id: u128,
+    transfer: u128,
+    prefers_transfer: bool,
+    details: &DetailArgs,
+) -> Result<bool> {
+    let is_booked = refund(remote, id, Refund::Transfer(transfer), prefers_transfer, details)?;
     if is_booked
         && let Ok(stored) = BooksClient::new(remote).and_then(|books| books.transfer(transfer))
         && stored.leg_ids.len() > 1

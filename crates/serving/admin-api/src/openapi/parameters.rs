@@ -23,6 +23,8 @@ pub(super) fn all() -> Value {
     let mut parameters = into_members(json!({
         "AccountId": with_example("id", id("An account's id."), examples::WALLET_ACCOUNT_ID.into()),
         "TransferId": with_example("id", id("A transfer's id, or else a transaction's."), examples::HOLD_TRANSFER_ID.into()),
+        "IdKind": parameter("query", "kind",
+            string_enum(&["transfer"], "Chooses the transfer if a capture, void, adjustment or refund has the same id. Without it, such an id is refused.")),
         "NewTransferId": parameter("path", "id", id("The transfer's id, chosen by the client; must not be 0 or 2^128 - 1.")),
         "SeriesFrom": parameter("query", "from", timestamp("The time of the first point. Default: 30 days before `to`.")),
         "SeriesTo": parameter("query", "to", timestamp("The time of the last point. Default: now.")),

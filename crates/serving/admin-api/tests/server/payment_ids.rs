@@ -159,6 +159,66 @@ async fn a_follow_up_is_refused_if_its_id_would_name_another_transfer_on_its_rou
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_money_moves_by_an_id_that_names_both_a_transfer_and_a_follow_up() {
+    const AMBIGUOUS: &str = "400 API-0001";
+    let bank = bank_with_wallet().await;
+    let hold = transfer(10, WALLET, 2, 60, json!({ "flags": ["pending"] }));
+    assert_eq!(put(&bank, hold).await, "201 held");
+    let refund = |id: u32, amount: u32| json!({ "id": id, "amount": amount });
+    assert_eq!(put(&bank, transfer(12, 1, 3, 9, Value::Null)).await, "201 booked");
+    #[rustfmt::skip]
+    let steps = [
+        ("transfers/12/refunds", refund(20, 1), "201 booked", "held 60 0 0 0"),
+        ("transfers/10/capture", part(11, 20), "201 booked", "held 40 20 0 20"),
+        ("transfers/11/refunds", refund(21, 4), "201 booked", "held 40 20 4 16"),
+        ("transactions/10/capture", part(12, 10), "201 booked", "held 30 30 4 26"),
+        ("transfers/11/capture", part(13, 5), "201 booked", "held 25 35 4 31"),
+        ("transfers/10/refunds", refund(14, 18), "201 booked", "held 25 35 22 13"),
+    ];
+    run(&bank, 10, &steps).await;
+    for id in [11, 14] {
+        assert_eq!(put(&bank, transfer(id, 1, 3, 9, Value::Null)).await, "201 booked");
+    }
+    let same = "held 25 35 22 13";
+    #[rustfmt::skip]
+    let steps = [
+        ("transfers/11/refunds", refund(30, 1), AMBIGUOUS, same),
+        ("transfers/12/refunds", refund(30, 1), AMBIGUOUS, same),
+        ("transfers/14/refunds", refund(30, 1), AMBIGUOUS, same),
+        ("transfers/11/refunds", refund(13, 1), AMBIGUOUS, same),
+        ("transfers/11/reversal", json!({ "id": 30 }), AMBIGUOUS, same),
+        ("transfers/11/reversal", json!({ "id": 30, "whole_transaction": true }), AMBIGUOUS, same),
+        ("transfers/11/capture", part(30, 1), AMBIGUOUS, same),
+        ("transfers/11/void", json!({ "id": 30 }), AMBIGUOUS, same),
+        ("transfers/11/adjust", json!({ "id": 30, "timeout": 60 }), AMBIGUOUS, same),
+        ("transfers/11/refunds?kind=capture", refund(30, 1), "400 API-0001", same),
+        ("transfers/12/refunds", refund(20, 1), "200 booked", same),
+        ("transfers/11/refunds", refund(21, 4), "200 booked", same),
+        ("transfers/11/capture", part(13, 5), "200 booked", same),
+        ("transfers/10/refunds", refund(14, 18), "200 booked", same),
+        ("transfers/11/refunds?kind=transfer", refund(30, 2), "201 booked", same),
+        ("transfers/11/refunds", refund(30, 2), "200 booked", same),
+        ("transactions/12/refunds", refund(31, 1), "201 booked", "held 25 35 23 12"),
+    ];
+    run(&bank, 10, &steps).await;
+    for (id, refunded) in [(11, "2"), (12, "1"), (14, "0")] {
+        let shown = get(&bank, &format!("transfers/{id}")).await;
+        assert_eq!(shown["refunds"]["refunded"], refunded, "{id}");
+    }
+
+    // A capture that the caller may not read does not exist for them.
+    let teller = bank.create_service_account("till", &["teller"]).await;
+    bank.set_policies(
+        r#"forbid (principal in Role::"teller", action, resource) when { context.credit.id == "2" };"#,
+    )
+    .await;
+    let response = bank
+        .post(&teller, "/v1/transfers/11/refunds", refund(32, 1))
+        .await;
+    assert_eq!(outcome(&response), "201 booked");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_payment_with_a_hidden_leg_is_missing_on_the_other_routes_too() {
     let bank = bank_with_wallet().await;
     hold_sale(&bank).await;

@@ -9,7 +9,7 @@ use crate::rest::endpoint::Endpoint;
 use crate::rest::input::Input;
 use crate::rest::params;
 use crate::rest::reply::RestResult;
-use crate::rest::transfers::{BOOKED, FollowUpCall, follow_up_response, follow_up_text};
+use crate::rest::transfers::{BOOKED, FollowUpCall, follow_up_response, follow_up_text, take_kind};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
 use api_types::transactions::{AdjustHold, CaptureTransaction, VoidTransaction};
@@ -22,7 +22,7 @@ const RELEASED: (u16, &str) = (201, "This request released the money.");
 const ADJUSTED: (u16, &str) = (201, "This request changed what is held.");
 
 /// What the id in the path names.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Held {
     Transaction,
     Transfer,
@@ -33,7 +33,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     let operation = |id, summary| Operation::new(Writer, Permission::Post, id, summary)
         .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state();
     let of_transaction = |path| RestBinding::new("POST", path).parameters(&["TransactionId", "IdempotencyKey"]);
-    let of_transfer = |path| RestBinding::new("POST", path).max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId", "IdempotencyKey"]);
+    let of_transfer = |path| RestBinding::new("POST", path).max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId", "IdKind", "IdempotencyKey"]);
     vec![
         operation("captureTransaction", "Atomically post all or part of a held transaction, and release or keep the rest.")
             .rest(of_transaction("/v1/transactions/{id}/capture").books(&[BOOKED]))
@@ -91,6 +91,7 @@ async fn capture(
     mut input: Input<CaptureTransaction>,
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
+    let prefers_transfer = held == Held::Transfer && take_kind(&mut input)?;
     let body = input
         .read(&state, &call)
         .await?
@@ -100,6 +101,7 @@ async fn capture(
         call: &call,
         headers: &input.headers,
         original,
+        prefers_transfer,
     };
     let change = HoldChange::Capture {
         portion: origin.portion(body.amount, body.accounts, body.transfers).await?,
@@ -116,6 +118,7 @@ async fn void(
     mut input: Input<VoidTransaction>,
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
+    let prefers_transfer = held == Held::Transfer && take_kind(&mut input)?;
     let body = input
         .read(&state, &call)
         .await?
@@ -125,6 +128,7 @@ async fn void(
         call: &call,
         headers: &input.headers,
         original,
+        prefers_transfer,
     };
     let text = follow_up_text(&body.details, body.metadata)?;
     origin.change(held, HoldChange::Void, body.id, text).await
@@ -137,12 +141,14 @@ async fn adjust(
     mut input: Input<AdjustHold>,
 ) -> RestResult<Booking> {
     let original = params::path_id(&input.path_value)?;
+    let prefers_transfer = held == Held::Transfer && take_kind(&mut input)?;
     let body = input.read(&state, &call).await?.parse_with_nulls()?;
     let origin = FollowUpCall {
         state: &state,
         call: &call,
         headers: &input.headers,
         original,
+        prefers_transfer,
     };
     let invalid = |detail| Err(BodyPath::Key(&BodyPath::Root, "add_amount").invalid(detail));
     let added = match (body.add_amount, body.add_accounts) {

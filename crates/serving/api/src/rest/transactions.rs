@@ -123,6 +123,7 @@ async fn refund_transaction(
         call: &call,
         headers: &input.headers,
         original,
+        prefers_transfer: false,
     };
     let portion = origin.portion(body.amount, body.accounts, body.transfers).await?;
     let text = follow_up_text(&body.details, body.metadata)?;
@@ -154,6 +155,7 @@ async fn reverse_transaction(
         call: &call,
         headers: &input.headers,
         original,
+        prefers_transfer: false,
     };
     let reversal = origin.reversal(body).await?;
     let result = state

@@ -48,12 +48,12 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         Operation::new(Writer, Permission::Post, "refundTransfer", "Refund part of a transfer. Its refunds never exceed the amount that it posted.")
             .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
             .rest(RestBinding::new("POST", "/v1/transfers/{id}/refunds")
-                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId", "IdempotencyKey"]).books(&[BOOKED]))
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId", "IdKind", "IdempotencyKey"]).books(&[BOOKED]))
             .handler(refund_transfer),
         Operation::new(Writer, Permission::Post, "reverseTransfer", "Refund all of a transfer that has not been refunded yet.")
             .on_shard(RequiredShard::Any).with_targets(action::TRANSFERS).equivalent_to(&action::CREATE_TRANSFERS).changes_state()
             .rest(RestBinding::new("POST", "/v1/transfers/{id}/reversal")
-                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId", "IdempotencyKey"]).books(&[BOOKED]))
+                .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["TransferId", "IdKind", "IdempotencyKey"]).books(&[BOOKED]))
             .handler(reverse_transfer),
         Operation::new(Reader, Permission::ReadBooks, "previewTransfer", "Evaluate a transfer without booking it. You must also be allowed to book it.")
             .on_shard(RequiredShard::Any).with_targets(action::ACCOUNTS)
@@ -219,6 +219,18 @@ pub(super) struct FollowUpCall<'a> {
     pub call: &'a Call,
     pub headers: &'a HeaderMap,
     pub original: u128,
+    pub prefers_transfer: bool,
+}
+
+/// Reads `kind=transfer`. It removes the query, which [`Input::read`] would refuse.
+pub(super) fn take_kind<B>(input: &mut Input<B>) -> Result<bool, ApiError> {
+    let uri = std::mem::take(&mut input.uri);
+    let [kind] = params::parse_query(uri.query(), &["kind"])?;
+    match kind.as_deref() {
+        None => Ok(false),
+        Some("transfer") => Ok(true),
+        Some(_) => Err(ApiError::invalid_parameter("kind", "must be `transfer`")),
+    }
 }
 
 impl FollowUpCall<'_> {
@@ -247,6 +259,7 @@ impl FollowUpCall<'_> {
             text,
             accounting_date: None,
             idempotency_key: key.map(<[u8]>::to_vec),
+            prefers_transfer: self.prefers_transfer,
         })
     }
 
@@ -303,6 +316,7 @@ fn response_with_amount(id: u128, chain: &TransactionResult, amount: Option<u128
 
 async fn refund_transfer(state: ApiState, call: Call, mut input: Input<CreateRefund>) -> RestResult<Booking> {
     let original = TransferId(params::path_id(&input.path_value)?);
+    let prefers_transfer = take_kind(&mut input)?;
     let body = input
         .read(&state, &call)
         .await?
@@ -317,6 +331,7 @@ async fn refund_transfer(state: ApiState, call: Call, mut input: Input<CreateRef
         call: &call,
         headers: &input.headers,
         original: original.0,
+        prefers_transfer,
     };
     let refund = origin.follow_up(KeyScope::Refund, id, text).await?;
     let result = state
@@ -333,6 +348,7 @@ async fn reverse_transfer(
     mut input: Input<CreateReversal>,
 ) -> RestResult<Booking> {
     let original = TransferId(params::path_id(&input.path_value)?);
+    let prefers_transfer = take_kind(&mut input)?;
     let body = input
         .read(&state, &call)
         .await?
@@ -343,6 +359,7 @@ async fn reverse_transfer(
         call: &call,
         headers: &input.headers,
         original: original.0,
+        prefers_transfer,
     };
     let reversal = origin.reversal(body).await?;
     let (gateway, request) = (&state.gateway, call.auth_request());

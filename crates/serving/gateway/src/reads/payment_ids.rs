@@ -2,13 +2,17 @@
 //!
 //! Transfers and transactions have separate ids, so one number can name both. A route looks for its own kind first, and for
 //! the other only if the caller may read none. A hidden record counts as missing at every step.
+//!
+//! The routes of transfers also return the ids of follow-ups that are transactions. If a transfer has such an id too, the
+//! route no longer tells which of them is meant, so no money moves until the caller says so.
 
 use crate::reads::read_filter::ReadFilter;
 use crate::writes::follow_up::as_lookup;
-use crate::{AuthError, Reads, Request, VisibleTransfer};
+use crate::writes::idempotency::KeyScope;
+use crate::{AuthError, FollowUp, Reads, Request, VisibleTransfer};
 use boxed_async::boxed;
 use evidence::record::SubjectKind;
-use ledger::{EVENTS_PER_REQUEST_MAX, Transfer, TransferFlags, TransferId};
+use ledger::{EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferFlags, TransferId};
 use payment_view::Completeness;
 use std::collections::BTreeSet;
 
@@ -90,6 +94,80 @@ impl Reads {
         })
     }
 
+    /// What a follow-up of this kind acts on.
+    ///
+    /// # Errors
+    /// [`AuthError::AmbiguousId`] if the id names both a transfer and another follow-up, unless the request is a retry.
+    #[boxed]
+    pub(crate) async fn subject_of(
+        &self,
+        request: Request<'_>,
+        route: Route,
+        id: u128,
+        follow_up: &FollowUp,
+        kind: KeyScope,
+    ) -> Result<Named, AuthError> {
+        let named = self.named_by(request, route, id).await?;
+        if route == Route::Transaction || named.is_other_kind || follow_up.prefers_transfer {
+            return Ok(named);
+        }
+        let filter = self.read_filter(request, None)?;
+        let namesake = self.visible_transaction(request, &filter, id).await?;
+        let Some(first) = namesake.first().map(|it| it.transfer) else {
+            return Ok(named);
+        };
+        if first.pending_id.0 == 0 && !self.is_refund(request, &first).await? {
+            return Ok(named);
+        }
+        // A retry books nothing. Its first attempt took the transfer if that existed.
+        match self.first_attempt_at(request, &filter, follow_up, kind).await? {
+            None => Err(AuthError::AmbiguousId),
+            Some(time) if named.rows[0].transfer.timestamp < time => Ok(named),
+            Some(_) => {
+                request.note_rows(&namesake);
+                Ok(Named {
+                    route,
+                    is_other_kind: true,
+                    rows: namesake,
+                })
+            }
+        }
+    }
+
+    /// When the follow-up's id was booked, if that keeps a request of this kind from booking anything more.
+    async fn first_attempt_at(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        follow_up: &FollowUp,
+        kind: KeyScope,
+    ) -> Result<Option<TimestampNs>, AuthError> {
+        let first_leg = TransferId(self.leg_id(follow_up.id, 0));
+        let ids = vec![first_leg, TransferId(follow_up.id)];
+        for row in self.visible_transfers(request, filter, ids).await? {
+            let is_attempt = match kind {
+                KeyScope::Refund => self.is_refund(request, &row.transfer).await?,
+                _ => row.transfer.id == first_leg,
+            };
+            if is_attempt {
+                return Ok(Some(row.transfer.timestamp));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether an applied transfer refunds another.
+    pub(crate) async fn is_refund(
+        &self,
+        request: Request<'_>,
+        transfer: &Transfer,
+    ) -> Result<bool, AuthError> {
+        let ids = vec![transfer.id, TransferId(transfer.user_data_128)];
+        let read = self.node.refund_records(ids);
+        let records = self.await_read(request.deadline, read).await?;
+        Ok(records.original_of(transfer).is_some())
+    }
+
     async fn of_other_kind(
         &self,
         request: Request<'_>,
@@ -160,24 +238,28 @@ impl Reads {
         request: Request<'_>,
         route: Route,
         id: u128,
+        follow_up: &FollowUp,
     ) -> Result<Vec<Transfer>, AuthError> {
-        let named = self.named_by(request, route, id).await?;
+        let named = self
+            .subject_of(request, route, id, follow_up, KeyScope::CaptureOrVoid)
+            .await?;
+        let first = named.rows[0].transfer;
+        if named.is_one_transfer() && is_hold(&first) {
+            let read = self.node.original_holds(vec![first.id]);
+            let Some((_, first_hold)) = self.await_read(request.deadline, read).await?.pop() else {
+                return Ok(vec![first]);
+            };
+            let found = self.lookup_transfers(request, vec![first_hold]).await?;
+            let row = found.items.first().ok_or(AuthError::NotFound("transfer"))?;
+            return Ok(vec![row.transfer]);
+        }
         let legs = self
             .without_renewals(request.deadline, transfers_of(&named.rows))
             .await?;
-        if !legs.iter().any(is_hold) {
-            return Ok(self.first_legs(request, &named).await?.unwrap_or(legs));
+        if legs.iter().any(is_hold) {
+            return Ok(legs);
         }
-        if named.is_one_transfer() {
-            let read = self.node.original_holds(vec![legs[0].id]);
-            let original = self.await_read(request.deadline, read).await?.pop();
-            if let Some((_, first_hold)) = original {
-                let found = self.lookup_transfers(request, vec![first_hold]).await?;
-                let row = found.items.first().ok_or(AuthError::NotFound("transfer"))?;
-                return Ok(vec![row.transfer]);
-            }
-        }
-        Ok(legs)
+        Ok(self.first_legs(request, &named).await?.unwrap_or(legs))
     }
 
     /// The legs that a refund returns. A capture stands for its own posts. A void or an adjustment has none, and stands for

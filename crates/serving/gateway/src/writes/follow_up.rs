@@ -19,6 +19,8 @@ pub struct FollowUp {
     pub accounting_date: Option<jiff::civil::Date>,
     /// The value of the `Idempotency-Key` header.
     pub idempotency_key: Option<Vec<u8>>,
+    /// Whether the caller has said that the id in the path means a transfer, even if another follow-up has it too.
+    pub prefers_transfer: bool,
 }
 
 impl FollowUp {

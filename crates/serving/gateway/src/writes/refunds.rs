@@ -51,7 +51,11 @@ impl Writes {
         refund: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
         let lookup = as_lookup(request);
-        let named = match self.reads.named_by(lookup, Route::Transfer, original.0).await {
+        let subject = self
+            .reads
+            .subject_of(lookup, Route::Transfer, original.0, refund, KeyScope::Refund)
+            .await;
+        let named = match subject {
             Err(AuthError::NotFound(_)) if !self.reads.due_times(lookup, &[original]).await?.is_empty() => {
                 return Err(not_refundable());
             }
@@ -70,11 +74,14 @@ impl Writes {
         let original = legs[0];
         let originals = self.originals(lookup, &[original]).await?;
         if originals.transfers.len() > 1 {
-            // The first attempt may have found only the first post.
-            let own = self
-                .transfer_records(request.deadline, &[TransferId(refund.id)])
-                .await?;
-            if own[0] == TransferRecord::Unused {
+            // The first attempt may have found only the first post. If it found more, a transfer may have taken its id since.
+            let ids = [refund.id, self.leg_id(refund.id, 0)].map(TransferId);
+            let own = self.transfer_records(request.deadline, &ids).await?;
+            let is_booked_in_parts = match &own[1] {
+                TransferRecord::Applied(leg, _) => self.reads.is_refund(request, leg).await?,
+                _ => false,
+            };
+            if own[0] == TransferRecord::Unused || is_booked_in_parts {
                 return self
                     .refund_originals(request, original.id, originals, &portion, refund)
                     .await;
@@ -155,7 +162,10 @@ impl Writes {
         reversal: &FollowUp,
     ) -> Result<TransactionResult, AuthError> {
         let lookup = as_lookup(request);
-        let named = self.reads.named_by(lookup, Route::Chain, member.0).await?;
+        let named = self
+            .reads
+            .subject_of(lookup, Route::Chain, member.0, reversal, KeyScope::Refund)
+            .await?;
         if named.rows.len() == 1 {
             return Box::pin(self.refund_transfer(request, member, None, reversal)).await;
         }
@@ -315,15 +325,10 @@ impl Writes {
         }
         match self.transfer_records(request.deadline, &[id]).await?.pop() {
             Some(TransferRecord::Unused) => Ok(Some(id)),
-            Some(TransferRecord::Applied(other, _)) => {
-                let read = self
-                    .node
-                    .refund_records(vec![id, TransferId(other.user_data_128)]);
-                match self.await_read(request.deadline, read).await?.original_of(&other) {
-                    Some(_) => Err(AuthError::FollowUpIdUsed),
-                    None => Ok(None),
-                }
-            }
+            Some(TransferRecord::Applied(other, _)) => match self.reads.is_refund(request, &other).await? {
+                true => Err(AuthError::FollowUpIdUsed),
+                false => Ok(None),
+            },
             _ => Ok(None),
         }
     }

@@ -14,6 +14,7 @@ use api_types::schedule::CancelResults;
 use api_types::transactions::{CaptureTransaction, CreateTransaction, TransactionResult, VoidTransaction};
 use api_types::transfers::{Booking, CreateRefund, CreateReversal, NewTransfer};
 use api_types::values::Decimal;
+use serde::Serialize;
 use serde_json::Value;
 
 /// A request that is safe to repeat. The number is the id or the ledger in its path.
@@ -36,18 +37,35 @@ pub(super) enum Change {
     },
 }
 
+/// The form has shown the transfer, so it settles an ambiguous id. It does that only when asked, because during an upgrade
+/// the writer may not know the parameter.
+async fn post_to_transfer(
+    v: &Visitor,
+    id: u128,
+    route: &str,
+    body: &impl Serialize,
+) -> Result<Value, Problem> {
+    let path = format!("/v1/transfers/{id}/{route}");
+    match v.post(&path, body).await {
+        Err(problem) if problem.document["parameter"] == "id" => {
+            v.post(&format!("{path}?kind=transfer"), body).await
+        }
+        response => response,
+    }
+}
+
 impl Change {
     /// Succeeds only if the response says that the change is made, by this request or an earlier one.
     pub(super) async fn send(&self, v: &Visitor) -> Result<(), Problem> {
         let response = match self {
             Self::Transfer(id, body) => v.put(&format!("/v1/transfers/{id}"), body).await,
-            Self::Refund(id, body) => v.post(&format!("/v1/transfers/{id}/refunds"), body).await,
+            Self::Refund(id, body) => post_to_transfer(v, *id, "refunds", body).await,
             Self::ReverseTransfer(id, body) => {
                 let body = CreateReversal {
                     whole_transaction: Some(true),
                     ..body.clone()
                 };
-                match v.post(&format!("/v1/transfers/{id}/reversal"), &body).await {
+                match post_to_transfer(v, *id, "reversal", &body).await {
                     // The form has just read the transfer, so what is missing is another leg.
                     Err(problem) if problem.is_not_found() => Err(refused("hidden_legs", false)),
                     response => response,

@@ -335,6 +335,7 @@ fn reverse_one(
     let is_booked = refund(remote, id, Refund::Transfer(transfer), prefers_transfer, details)?;
     if is_booked
         && let Ok(stored) = BooksClient::new(remote).and_then(|books| books.transfer(transfer))
+        && stored.id.0 == transfer
         && stored.leg_ids.len() > 1
     {
         eprintln!(

@@ -92,7 +92,15 @@ async fn an_id_of_several_legs_acts_on_all_of_them_or_is_told_which_route_to_use
     ];
     run(&bank, 7, &steps).await;
     assert_eq!(get(&bank, &by_fee).await["id"], "7");
-    let problem = bank.get(&bank.root_key, "/v1/transfers/7").await.problem(400);
+    for id in [7, 8, 10, 12, 13] {
+        let shown = get(&bank, &format!("transfers/{id}")).await;
+        assert_eq!(shown["id"], derive_leg_id(id, 0).to_string());
+        assert_eq!(shown["leg_ids"][1], derive_leg_id(id, 1).to_string());
+    }
+    let void = bank
+        .post(&bank.root_key, "/v1/transfers/11/void", json!({ "id": 14 }))
+        .await;
+    let problem = void.problem(400);
     assert_eq!(problem["parameter"], "id");
     assert!(
         problem["detail"]
@@ -176,6 +184,16 @@ async fn no_money_moves_by_an_id_that_names_both_a_transfer_and_a_follow_up() {
         ("transfers/10/refunds", refund(14, 18), "201 booked", "held 25 35 22 13"),
     ];
     run(&bank, 10, &steps).await;
+    let divided = get(&bank, "transfers/14").await;
+    assert_eq!(
+        json!([
+            divided["id"],
+            divided["amount"],
+            divided["refund_of"],
+            divided["leg_ids"][2]
+        ]),
+        json!(["14", "18", "10", derive_leg_id(14, 2).to_string()])
+    );
     for id in [11, 14] {
         assert_eq!(put(&bank, transfer(id, 1, 3, 9, Value::Null)).await, "201 booked");
     }

@@ -1,5 +1,6 @@
 //! What happened to a transfer after it was applied: how a hold was resolved, and what was refunded.
 
+use crate::reads::payment_ids::main_leg;
 use crate::reads::read_filter::ReadFilter;
 use crate::{AuthError, Filtered, Reads, Request, VisibleTransfer};
 use boxed_async::boxed;
@@ -47,11 +48,15 @@ impl Reads {
         request: Request<'_>,
         id: TransferId,
     ) -> Result<Option<Filtered<TransferDetails>>, AuthError> {
-        let Some(row) = self.sole_transfer(request, id).await? else {
+        let rows = self.rows_named_by(request, id).await?;
+        let filter = self.read_filter(request, None)?;
+        if let Some(refund) = self.undivided_refund(request, &filter, id, &rows).await? {
+            return Ok(Some(Filtered(refund)));
+        }
+        let Some(row) = main_leg(rows) else {
             return Ok(None);
         };
         let id = row.transfer.id;
-        let filter = self.read_filter(request, None)?;
         let Some(mut details) = self
             .details_of(request, &filter, vec![row], Completeness::BestEffort)
             .await?

@@ -6,13 +6,14 @@
 //! The routes of transfers also return the ids of follow-ups that are transactions. If a transfer has such an id too, the
 //! route no longer tells which of them is meant, so no money moves until the caller says so.
 
+use crate::accounts::account_ids;
 use crate::reads::read_filter::ReadFilter;
 use crate::writes::follow_up::as_lookup;
 use crate::writes::idempotency::KeyScope;
-use crate::{AuthError, FollowUp, Reads, Request, VisibleTransfer};
+use crate::{AuthError, FollowUp, Reads, Request, TransferDetails, VisibleTransfer};
 use boxed_async::boxed;
 use evidence::record::SubjectKind;
-use ledger::{EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferFlags, TransferId};
+use ledger::{Amount, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferFlags, TransferId};
 use payment_view::Completeness;
 use std::collections::BTreeSet;
 
@@ -50,6 +51,11 @@ fn is_hold(transfer: &Transfer) -> bool {
 
 fn is_void(transfer: &Transfer) -> bool {
     transfer.flags.contains(TransferFlags::VOID_PENDING_TRANSFER)
+}
+
+/// The leg that stands for a transaction. That of a capture is its first post, and that of an adjustment its first new hold.
+pub(crate) fn main_leg(rows: Vec<VisibleTransfer>) -> Option<VisibleTransfer> {
+    rows.into_iter().min_by_key(|it| is_void(&it.transfer))
 }
 
 impl Reads {
@@ -193,28 +199,62 @@ impl Reads {
         Ok(Vec::new())
     }
 
-    /// The transfer with this id, or the only leg of the transaction with it. A capture stands for its post, and an
-    /// adjustment for its new hold.
-    pub(crate) async fn sole_transfer(
+    /// What an id names where one transfer is read. It is empty if there is nothing.
+    pub(crate) async fn rows_named_by(
         &self,
         request: Request<'_>,
         id: TransferId,
-    ) -> Result<Option<VisibleTransfer>, AuthError> {
-        let rows = match self.named_by(request, Route::Transfer, id.0).await {
-            Err(AuthError::NotFound(_)) => return Ok(None),
-            named => named?.rows,
-        };
-        if rows.len() > 1
-            && self
-                .without_renewals(request.deadline, transfers_of(&rows))
-                .await?
-                .len()
-                > 1
-        {
-            return Err(AuthError::SeveralLegs);
+    ) -> Result<Vec<VisibleTransfer>, AuthError> {
+        match self.named_by(request, Route::Transfer, id.0).await {
+            Err(AuthError::NotFound(_)) => Ok(Vec::new()),
+            named => Ok(named?.rows),
         }
-        let position = rows.iter().position(|it| !is_void(&it.transfer));
-        Ok(rows.into_iter().nth(position.unwrap_or(0)))
+    }
+
+    /// A refund that was divided among the captures of one hold, as the one transfer that its request described. It has the
+    /// request's id and amount, and the totals after its last part. `None` for any other rows.
+    #[boxed]
+    pub(crate) async fn undivided_refund(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        id: TransferId,
+        rows: &[VisibleTransfer],
+    ) -> Result<Option<TransferDetails>, AuthError> {
+        let [first, .., last] = rows else {
+            return Ok(None);
+        };
+        if rows
+            .iter()
+            .any(|it| account_ids(&it.transfer) != account_ids(&first.transfer))
+            || !self.is_refund(request, &first.transfer).await?
+        {
+            return Ok(None);
+        }
+        let ancestry = self
+            .visible_ancestry(request, &[filter], rows, Completeness::BestEffort)
+            .await?;
+        let hold = ancestry.root_of(first.as_member());
+        if rows.iter().any(|it| ancestry.root_of(it.as_member()) != hold) {
+            return Ok(None);
+        }
+        // The first part has the request's text.
+        let parts = self
+            .details_of(request, filter, vec![first.clone()], Completeness::BestEffort)
+            .await?;
+        Ok(parts.into_iter().next().map(|mut details| {
+            let (row, amounts) = (&mut details.transfer, rows.iter().map(|it| it.transfer.amount.0));
+            row.transfer = Transfer {
+                id,
+                amount: Amount(amounts.fold(0, u128::saturating_add)),
+                user_data_128: hold.0,
+                ..last.transfer
+            };
+            (row.debit_balances, row.credit_balances) = (last.debit_balances, last.credit_balances);
+            row.facts.get_or_insert_default().refund_of = Some(hold);
+            details.leg_ids = rows.iter().map(|it| it.transfer.id).collect();
+            details
+        }))
     }
 
     /// The transfer that an id names, as it is stored, for a caller who may read everything.
@@ -227,8 +267,8 @@ impl Reads {
         if let Some(stored) = self.stored_transfer(request, id).await? {
             return Ok(Some(stored));
         }
-        let row = self.sole_transfer(as_lookup(request), id).await?;
-        Ok(row.map(|it| it.transfer))
+        let rows = self.rows_named_by(as_lookup(request), id).await?;
+        Ok(main_leg(rows).map(|it| it.transfer))
     }
 
     /// The first holds on which a capture, a void or an adjustment acts. Whatever follows up a hold stands for it.

@@ -3,6 +3,7 @@
 //! Mistyped IBANs and placeholder values are rejected. This module is pure and must not know which accounts
 //! belong to this bank; the mapping decides that.
 
+mod countries;
 mod iban;
 mod normalize;
 mod shapes;
@@ -157,6 +158,9 @@ pub enum IdentError {
     /// Not 8 or 11 characters in the format of ISO 9362.
     #[error("is not a valid BIC")]
     BicForm,
+    /// A BIC's fifth and sixth characters are not the code of a country.
+    #[error("is not a valid BIC, because its fifth and sixth characters name no country")]
+    BicCountry,
 }
 
 fn looks_like_iban(text: &str) -> bool {
@@ -172,12 +176,29 @@ fn is_well_formed_bic(bytes: &[u8]) -> bool {
         && bytes[4..6].iter().all(u8::is_ascii_uppercase)
 }
 
-/// Converts a BIC to upper case and validates its format: four alphanumerics, two letters, two alphanumerics,
-/// and optionally three more.
+/// Whether a well-formed BIC names a country that exists.
+fn has_known_country(bic: &[u8]) -> bool {
+    countries::is_country([bic[4], bic[5]])
+}
+
+/// Converts a BIC to upper case, and validates its format and its country.
+///
+/// # Errors
+/// Those of [`parse_stored_bic`], or [`IdentError::BicCountry`].
+pub fn parse_bic(text: &str) -> Result<String, IdentError> {
+    let bic = parse_stored_bic(text)?;
+    match has_known_country(bic.as_bytes()) {
+        true => Ok(bic),
+        false => Err(IdentError::BicCountry),
+    }
+}
+
+/// Converts a BIC to upper case and validates only its format: four alphanumerics, two letters, two alphanumerics,
+/// and optionally three more. What is stored must stay readable even if its country does not exist.
 ///
 /// # Errors
 /// [`IdentError::BicForm`] or [`IdentError::Empty`].
-pub fn parse_bic(text: &str) -> Result<String, IdentError> {
+pub fn parse_stored_bic(text: &str) -> Result<String, IdentError> {
     let letters = normalize::normalize_text(text);
     let letters = letters.chars().filter(|c| *c != ' ').flat_map(char::to_uppercase);
     let bic: String = letters.take(12).collect();
@@ -227,6 +248,15 @@ mod tests {
             .expect_err("the BIC starts with a Cyrillic T")
             .to_string();
         assert!(cyrillic.contains("another alphabet"), "{cyrillic}");
+    }
+
+    #[test]
+    fn a_new_bic_needs_a_country_that_exists() {
+        for bic in ["BACAADAD", "RBKOXKPR", "SBICZWHX"] {
+            assert_eq!(parse_bic(bic).as_deref(), Ok(bic));
+        }
+        assert_eq!(parse_bic("cobazzff"), Err(IdentError::BicCountry));
+        assert_eq!(parse_stored_bic("cobazzff").as_deref(), Ok("COBAZZFF"));
     }
 
     #[test]

@@ -34,7 +34,9 @@ pub use calendar::StatedTime;
 pub use confirmation::Confirmation;
 pub use directory::{AccountNumber, NUMBERS_PER_CALL_MAX, NumberState};
 pub use error::{LocatedError, PaymentsError, PortError};
-pub use identifiers::{AccountRef, IdentError, make_iban, parse_bic, parse_iban, primary_bic, same_bank};
+pub use identifiers::{
+    AccountRef, IdentError, make_iban, parse_bic, parse_iban, parse_stored_bic, primary_bic, same_bank,
+};
 pub use ids::{
     AccountKind, account_id, account_ids, account_reference, file_reference, is_opened_by_import,
     payment_reference, transfer_id,

@@ -163,7 +163,7 @@ impl Spelling {
         }
         match self.pattern() {
             PROXY => None,
-            "accountother.id" => Some(Label::Other),
+            "accountother.id" | "bank" => Some(Label::Other),
             it if it.ends_with("iban") || it.ends_with("bic") || it.starts_with("swift") => {
                 Some(Label::Standard)
             }

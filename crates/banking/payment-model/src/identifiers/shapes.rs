@@ -2,7 +2,8 @@
 
 use super::normalize::{latin_lookalike, to_electronic_format};
 use super::{
-    IdentError, iban, is_well_formed_bic, looks_like_iban, names_other_scheme, parse_bic, parse_iban,
+    IdentError, has_known_country, iban, is_well_formed_bic, looks_like_iban, names_other_scheme, parse_bic,
+    parse_iban,
 };
 
 /// What a field's name says about the identifier in it.
@@ -12,7 +13,7 @@ pub enum Label {
     Standard,
     /// It may hold any identifier.
     Neutral,
-    /// It is meant for identifiers of other schemes.
+    /// It is meant for identifiers of other schemes, or for a name.
     Other,
 }
 
@@ -49,7 +50,10 @@ pub fn check_bank_code(
     label: Label,
     has_account_in: impl FnOnce(&str) -> bool,
 ) -> Result<(), IdentError> {
-    if is_well_formed_bic(text.as_bytes()) || !text.contains(|it: char| it.is_ascii_alphabetic()) {
+    // A name in capitals, such as `JPMORGAN`, differs from a BIC only by its country.
+    let bytes = text.as_bytes();
+    let is_accepted = is_well_formed_bic(bytes) && (label == Label::Other || has_known_country(bytes));
+    if is_accepted || !text.contains(|it: char| it.is_ascii_alphabetic()) {
         return Ok(());
     }
     let letters = text.trim().chars().take(13);
@@ -115,7 +119,11 @@ mod tests {
             ("COBADE", Neutral, true),
             ("NONE", Standard, true),
             ("NOTPROVIDED", Standard, true),
-            ("COBAZZFF", Standard, true),
+            ("COBAZZFF", Standard, false),
+            ("cobazzff", Standard, false),
+            ("COBAZZFFXXX", Neutral, false),
+            ("RBKOXKPR", Standard, true),
+            ("JPMORGAN", Other, true),
             ("\u{422}ULPKZKA", Neutral, false),
             ("37040044", Standard, true),
             ("GBDSC123456", Neutral, true),

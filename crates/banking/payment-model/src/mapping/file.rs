@@ -317,7 +317,7 @@ fn parse_currencies(text: &str, file: &MappingFile) -> Result<BTreeMap<String, C
 /// matter.
 fn check_bank(text: &str, file: &mut MappingFile) -> Result<(), LocatedError> {
     for bic in &mut file.bank.bics {
-        let Ok(valid) = identifiers::parse_bic(bic) else {
+        let Ok(valid) = identifiers::parse_stored_bic(bic) else {
             return Err(LocatedError::new(0, "bank.bics", format!("{bic:?} is not a BIC")));
         };
         *bic = valid;

@@ -8,7 +8,7 @@ use crate::planning::plan::PlannedTransfer;
 use ledger::AccountId;
 use payment_model::{
     AccountRef, Agent, BankMatch, Batch, Currency, LedgerPort, Mapping, Payment, PaymentsError, Reason,
-    StatedAccount, StoredTransfer, parse_bic,
+    StatedAccount, StoredTransfer, parse_stored_bic,
 };
 use std::collections::HashMap;
 
@@ -53,7 +53,7 @@ fn recorded_branches(stored: &StoredTransfer) -> Vec<((AccountId, BranchIdKind),
     let branches = sides.into_iter().flat_map(|(side, account)| {
         let field_text = |name: &str| fields[format!("{side}_{name}")].as_str().map(str::to_owned);
         let agent = match field_text("agent") {
-            Some(bic) if parse_bic(&bic).is_ok() => Agent {
+            Some(bic) if parse_stored_bic(&bic).is_ok() => Agent {
                 bic: Some(bic),
                 member_id: field_text("member_id"),
                 ..Agent::default()

@@ -149,7 +149,7 @@ pub(crate) fn write_agent<W: Write>(
     let bank_id = bank_id.trim();
     xml.open(name);
     xml.open("FinInstnId");
-    match (payment_model::parse_bic(bank_id), generation) {
+    match (payment_model::parse_stored_bic(bank_id), generation) {
         (Ok(bic), SchemaGeneration::Modern) => xml.write_leaf("BICFI", &bic)?,
         (Ok(bic), SchemaGeneration::V2009) if is_valid_2009_bic(&bic) => xml.write_leaf("BIC", &bic)?,
         (Ok(bic), SchemaGeneration::V2009) => xml.write_nested(&["Othr", "Id"], &bic)?,

@@ -144,6 +144,7 @@ async fn invalid_details_are_refused_by_their_field_and_leave_the_id_unused() {
         (json!({ "creditor": "A" }), "/creditor"),
         (json!({ "creditor": { "account_number": MISTYPED } }), "/creditor/account_number"),
         (json!({ "creditor": { "account_number": IBAN, "bank": "COBADEF" } }), "/creditor/bank"),
+        (json!({ "creditor": { "bank": "COBAZZFF" } }), "/creditor/bank"),
         (json!({ "metadata": { "debtor_account": MISTYPED } }), "/metadata/debtor_account"),
         (json!({ "metadata": { "payee": { "iban": MISTYPED } } }), "/metadata/payee/iban"),
     ];

@@ -157,7 +157,7 @@ impl Reads {
         Ok(visible.pop().flatten().map(Box::new).map(HoldState::Resolved))
     }
 
-    async fn refund_state(
+    pub(crate) async fn refund_state(
         &self,
         request: Request<'_>,
         filter: &ReadFilter,

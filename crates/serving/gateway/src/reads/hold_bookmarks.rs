@@ -1,16 +1,21 @@
 //! Remembers the latest hold of each renewed leg, so that a capture need not read the holds before it.
 //!
 //! The index leads only from a hold to the next one. A bookmark is a place from which to follow them, so an old or missing one
-//! costs reads, and changes no result.
+//! costs reads, and changes no result. The same is true of a trail, which also has the rows before that place, for the event
+//! that sums them up.
 
 use foldhash::HashMap;
 use ledger::{Amount, TimestampNs, Transfer, TransferId};
+use node::TransferView;
 use payment_rules::Leg;
 use std::sync::{Mutex, PoisonError};
 
 /// The cache is emptied when it holds this many bookmarks, or fills its part of the memory budget.
 const BOOKMARKS_MAX: usize = 1 << 17;
 const BOOKMARK_BYTES: usize = 160;
+/// The same for the rows of all trails.
+const TRAIL_ROWS_MAX: usize = 1 << 17;
+const TRAIL_ROW_BYTES: usize = 160;
 
 /// A leg at the moment when one of its renewals was placed.
 #[derive(Clone, Copy, Debug)]
@@ -49,11 +54,14 @@ impl Bookmark {
 
 /// The bookmarks by the id of their leg's first hold.
 #[derive(Default)]
-pub(crate) struct HoldBookmarks(Mutex<HashMap<TransferId, Bookmark>>);
+pub(crate) struct HoldBookmarks {
+    by_first_hold: Mutex<HashMap<TransferId, Bookmark>>,
+    pub trails: Trails,
+}
 
 impl HoldBookmarks {
     pub fn find(&self, first_holds: &[Transfer]) -> Vec<Option<Bookmark>> {
-        let bookmarks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let bookmarks = self.by_first_hold.lock().unwrap_or_else(PoisonError::into_inner);
         first_holds
             .iter()
             .map(|it| bookmarks.get(&it.id).copied())
@@ -61,12 +69,73 @@ impl HoldBookmarks {
     }
 
     pub fn remember(&self, legs: &[Leg]) {
-        let mut bookmarks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if bookmarks.len() >= BOOKMARKS_MAX.min(budget::cache_bytes(5) / BOOKMARK_BYTES) {
+        let mut bookmarks = self.by_first_hold.lock().unwrap_or_else(PoisonError::into_inner);
+        if bookmarks.len() >= BOOKMARKS_MAX.min(budget::cache_bytes(2) / BOOKMARK_BYTES) {
             bookmarks.clear();
         }
         let renewed = legs.iter().filter(|it| it.renewal_count > 0);
         bookmarks.extend(renewed.map(|it| (it.first.id, Bookmark::at(it))));
+    }
+}
+
+/// Every row of one leg. They have not passed the read filter.
+pub(crate) struct Trail {
+    /// The first hold, and then for each renewal the resolution of the previous hold and the new hold.
+    pub rows: Vec<Transfer>,
+    /// What has resolved the latest hold.
+    pub ending: Option<TransferView>,
+}
+
+impl Trail {
+    pub fn new(first: Transfer) -> Self {
+        Self {
+            rows: vec![first],
+            ending: None,
+        }
+    }
+
+    pub fn is_renewed(&self) -> bool {
+        self.rows.len() > 1
+    }
+
+    pub fn latest(&self) -> &Transfer {
+        &self.rows[self.rows.len() - 1]
+    }
+}
+
+#[derive(Default)]
+struct TrailRows {
+    by_first_hold: HashMap<TransferId, Vec<Transfer>>,
+    count: usize,
+}
+
+/// The trails of renewed legs, up to their latest holds.
+#[derive(Default)]
+pub(crate) struct Trails(Mutex<TrailRows>);
+
+impl Trails {
+    /// A leg that is not remembered has only its first hold.
+    pub fn find(&self, first_holds: &[Transfer]) -> Vec<Trail> {
+        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let trails = first_holds
+            .iter()
+            .map(|first| match known.by_first_hold.get(&first.id) {
+                Some(rows) => Trail {
+                    rows: rows.clone(),
+                    ending: None,
+                },
+                None => Trail::new(*first),
+            });
+        trails.collect()
+    }
+
+    pub fn remember(&self, trail: &Trail) {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if known.count >= TRAIL_ROWS_MAX.min(budget::cache_bytes(3) / TRAIL_ROW_BYTES) {
+            *known = TrailRows::default();
+        }
+        let replaced = known.by_first_hold.insert(trail.rows[0].id, trail.rows.clone());
+        known.count = known.count + trail.rows.len() - replaced.map_or(0, |it| it.len());
     }
 }
 

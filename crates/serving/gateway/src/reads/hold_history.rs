@@ -1,5 +1,6 @@
 //! Follows a hold through its renewals. Nothing here has passed the read filter.
 
+use crate::reads::hold_bookmarks::Trail;
 use crate::writes::effects::resolves_hold;
 use crate::{AuthError, Reads};
 use ledger::{RowKind, TimestampNs, Transfer, TransferFlags, TransferId};
@@ -60,11 +61,7 @@ impl Reads {
     ) -> Result<Vec<Leg>, AuthError> {
         let bookmarks = self.hold_bookmarks.find(first_holds);
         let ids = Vec::from_iter(bookmarks.iter().flatten().map(|it| it.renewal));
-        let mut stored: foldhash::HashMap<TransferId, Transfer> = Default::default();
-        if !ids.is_empty() {
-            let views = self.await_read(deadline, self.node.transfers(ids)).await?;
-            stored.extend(views.iter().map(|it| (it.row.transfer.id, it.row.transfer)));
-        }
+        let stored = self.stored_holds(deadline, ids).await?;
         let mut starts = Vec::with_capacity(first_holds.len());
         for (first, bookmark) in first_holds.iter().zip(bookmarks) {
             let resumed = bookmark.and_then(|it| it.resume(*first, &stored));
@@ -111,22 +108,78 @@ impl Reads {
         let mut has_changed = false;
         while history.leg.is_open()
             && history.leg.latest.flags.contains(TransferFlags::PENDING)
-            && let Some(resolution) = self
-                .await_read(deadline, self.node.hold_resolution(history.leg.latest.id))
-                .await?
+            && let Some((resolution, renewal)) = self.end_of_hold(deadline, history.leg.latest.id).await?
             && resolution.row.transfer.timestamp < end
         {
-            let renewal = self
-                .await_read(deadline, self.node.renewal_after(&resolution.row.transfer))
-                .await?;
             history.leg.resolve(&resolution.row.transfer);
             if let Some(renewal) = renewal {
-                history.leg.renew(renewal.row.transfer);
+                history.leg.renew(renewal);
             }
             history.resolutions.push(resolution);
             has_changed = true;
         }
         Ok(has_changed)
+    }
+
+    /// What has resolved a hold, and the hold that continues it.
+    async fn end_of_hold(
+        &self,
+        deadline: Instant,
+        hold: TransferId,
+    ) -> Result<Option<(TransferView, Option<Transfer>)>, AuthError> {
+        let Some(resolution) = self.await_read(deadline, self.node.hold_resolution(hold)).await? else {
+            return Ok(None);
+        };
+        let renewal = self
+            .await_read(deadline, self.node.renewal_after(&resolution.row.transfer))
+            .await?;
+        Ok(Some((resolution, renewal.map(|it| it.row.transfer))))
+    }
+
+    /// For each first hold, every row of its leg. Only those that are not remembered are read.
+    pub(crate) async fn hold_trails(
+        &self,
+        deadline: Instant,
+        first_holds: &[Transfer],
+    ) -> Result<Vec<Trail>, AuthError> {
+        let mut trails = self.hold_bookmarks.trails.find(first_holds);
+        let renewed = trails.iter().filter(|it| it.is_renewed());
+        let ids = Vec::from_iter(renewed.map(|it| it.latest().id));
+        let stored = self.stored_holds(deadline, ids).await?;
+        for (trail, first) in trails.iter_mut().zip(first_holds) {
+            // The shard may have been restored since.
+            if stored.get(&trail.latest().id) != Some(trail.latest()) {
+                *trail = Trail::new(*first);
+            }
+            let known_count = trail.rows.len();
+            while trail.ending.is_none()
+                && let Some((resolution, renewal)) = self.end_of_hold(deadline, trail.latest().id).await?
+            {
+                match renewal {
+                    Some(renewal) => trail.rows.extend([resolution.row.transfer, renewal]),
+                    None => trail.ending = Some(resolution),
+                }
+            }
+            if trail.rows.len() > known_count {
+                self.hold_bookmarks.trails.remember(trail);
+            }
+        }
+        Ok(trails)
+    }
+
+    async fn stored_holds(
+        &self,
+        deadline: Instant,
+        ids: Vec<TransferId>,
+    ) -> Result<foldhash::HashMap<TransferId, Transfer>, AuthError> {
+        if ids.is_empty() {
+            return Ok(Default::default());
+        }
+        let views = self.await_read(deadline, self.node.transfers(ids)).await?;
+        Ok(views
+            .iter()
+            .map(|it| (it.row.transfer.id, it.row.transfer))
+            .collect())
     }
 
     /// Removes the renewals from the legs of a capture or an adjustment, because they belong to the held payment.

@@ -3,7 +3,7 @@
 use crate::action::FEED;
 use crate::reads::payment_ids::Route;
 use crate::reads::read_filter::ReadFilter;
-use crate::{AuthError, Filtered, HoldState, Reads, Request, TransferDetails, VisibleTransfer};
+use crate::{AuthError, Filtered, HoldState, Reads, RefundState, Request, TransferDetails, VisibleTransfer};
 use api_types::payments::PaymentState;
 use boxed_async::boxed;
 use evidence::record::SubjectKind;
@@ -42,48 +42,60 @@ pub struct PaymentSummary {
     pub totals: BTreeMap<LedgerId, LedgerTotals>,
 }
 
-impl Payment {
-    /// Its current state and totals.
-    #[must_use]
-    pub fn summary(&self) -> PaymentSummary {
-        self.summary_at(TimestampNs(u64::MAX))
+/// What one transfer or expiry adds to the summary of its payment.
+pub(crate) struct Step {
+    pub transfer: Transfer,
+    pub is_expiry: bool,
+    /// When a hold ended. It counts as open if the caller may not read what resolved it.
+    pub resolved_at: Option<TimestampNs>,
+    /// `None` unless the transfer can have refunds.
+    pub refunds: Option<RefundAmounts>,
+}
+
+pub(crate) struct RefundAmounts {
+    /// It also counts the refunds that are too many to list.
+    total: u128,
+    listed: Vec<(TimestampNs, u128)>,
+}
+
+impl RefundAmounts {
+    pub fn of(refunds: &RefundState) -> Self {
+        let rows = refunds.transfers.iter();
+        Self {
+            total: refunds.total.0,
+            listed: rows
+                .map(|it| (it.transfer.timestamp, it.transfer.amount.0))
+                .collect(),
+        }
     }
 
-    pub(crate) fn transfers(&self) -> impl Iterator<Item = &TransferDetails> {
-        own_legs(&self.legs).chain(&self.follow_ups)
+    fn sum_at(&self, time: TimestampNs) -> u128 {
+        let sum = |is_due: bool| -> u128 {
+            let refunds = self.listed.iter().filter(|(at, _)| (*at <= time) == is_due);
+            refunds.map(|(_, amount)| *amount).sum()
+        };
+        if sum(false) > 0 { sum(true) } else { self.total }
     }
+}
 
-    /// Its state and totals after the transfer with this timestamp.
-    pub(crate) fn summary_at(&self, time: TimestampNs) -> PaymentSummary {
-        let is_due = |row: &VisibleTransfer| row.transfer.timestamp <= time;
+impl PaymentSummary {
+    /// The state and totals after the transfer with this timestamp.
+    pub(crate) fn at(steps: &[Step], time: TimestampNs) -> Self {
         let mut totals = BTreeMap::<LedgerId, LedgerTotals>::new();
         let (mut is_held, mut has_posted, mut has_expired) = (false, false, false);
-        for details in self.transfers().filter(|it| is_due(&it.transfer)) {
-            let VisibleTransfer {
-                transfer, is_expiry, ..
-            } = details.transfer;
+        for step in steps.iter().filter(|it| it.transfer.timestamp <= time) {
+            let (transfer, is_expiry) = (&step.transfer, step.is_expiry);
             let sums = totals.entry(transfer.ledger).or_default();
-            // A hold counts as open if the caller may not read what resolved it.
-            let is_resolved = matches!(&details.hold, Some(HoldState::Resolved(it)) if is_due(it));
+            let is_resolved = step.resolved_at.is_some_and(|at| at <= time);
             if transfer.flags.contains(TransferFlags::PENDING) && !is_expiry && !is_resolved {
                 is_held = true;
                 sums.held = sums.held.saturating_add(transfer.amount.0);
             }
-            if let Some(refunds) = &details.refunds {
-                let amounts = |is_due_wanted: bool| -> u128 {
-                    let rows = refunds.transfers.iter().filter(|it| is_due(it) == is_due_wanted);
-                    rows.map(|it| it.transfer.amount.0).sum()
-                };
-                // The total also counts the refunds that are too many to list.
-                let refunded = if amounts(false) > 0 {
-                    amounts(true)
-                } else {
-                    refunds.total.0
-                };
+            if let Some(refunds) = &step.refunds {
                 sums.captured = sums.captured.saturating_add(transfer.amount.0);
-                sums.refunded = sums.refunded.saturating_add(refunded);
+                sums.refunded = sums.refunded.saturating_add(refunds.sum_at(time));
             }
-            has_posted |= records::is_refundable(&transfer) && !is_expiry;
+            has_posted |= records::is_refundable(transfer) && !is_expiry;
             has_expired |= is_expiry;
         }
         let state = match () {
@@ -94,7 +106,32 @@ impl Payment {
             () if totals.values().all(|it| it.refunded == it.captured) => PaymentState::Refunded,
             () => PaymentState::PartlyRefunded,
         };
-        PaymentSummary { state, totals }
+        Self { state, totals }
+    }
+}
+
+impl Payment {
+    /// Its current state and totals.
+    #[must_use]
+    pub fn summary(&self) -> PaymentSummary {
+        PaymentSummary::at(&self.steps(), TimestampNs(u64::MAX))
+    }
+
+    pub(crate) fn transfers(&self) -> impl Iterator<Item = &TransferDetails> {
+        own_legs(&self.legs).chain(&self.follow_ups)
+    }
+
+    pub(crate) fn steps(&self) -> Vec<Step> {
+        let steps = self.transfers().map(|details| Step {
+            transfer: details.transfer.transfer,
+            is_expiry: details.transfer.is_expiry,
+            resolved_at: match &details.hold {
+                Some(HoldState::Resolved(it)) => Some(it.transfer.timestamp),
+                _ => None,
+            },
+            refunds: details.refunds.as_ref().map(RefundAmounts::of),
+        });
+        steps.collect()
     }
 }
 
@@ -192,15 +229,32 @@ impl Reads {
         filter: &ReadFilter,
         row: &VisibleTransfer,
     ) -> Result<Payment, AuthError> {
-        let root = self
-            .visible_ancestry(
-                request,
-                &[filter],
-                std::slice::from_ref(row),
-                Completeness::Required,
-            )
-            .await?
-            .root_of(row.as_member());
+        let root = self.visible_root(request, filter, row).await?;
+        let legs = self.legs_of_payment(request, filter, root).await?;
+        self.payment_with_legs(request, filter, legs).await
+    }
+
+    /// The leg with which a row's payment began, as far back as the caller may read.
+    pub(crate) async fn visible_root(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        row: &VisibleTransfer,
+    ) -> Result<TransferId, AuthError> {
+        let rows = std::slice::from_ref(row);
+        let ancestry = self
+            .visible_ancestry(request, &[filter], rows, Completeness::Required)
+            .await?;
+        Ok(ancestry.root_of(row.as_member()))
+    }
+
+    /// The readable legs of the payment that began with `root`.
+    pub(crate) async fn legs_of_payment(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        root: TransferId,
+    ) -> Result<Vec<VisibleTransfer>, AuthError> {
         let ids = self.await_read(request.deadline, self.node.chain(root)).await?;
         let mut rows = self.visible_transfers(request, filter, ids).await?;
         // A leg that resolves an earlier hold belongs to the payment of that hold.
@@ -210,6 +264,15 @@ impl Reads {
         let holds = self.visible_transfers(request, filter, holds).await?;
         let holds: HashSet<TransferId> = holds.iter().map(|it| it.transfer.id).collect();
         rows.retain(|it| !holds.contains(&it.transfer.pending_id));
+        Ok(rows)
+    }
+
+    pub(crate) async fn payment_with_legs(
+        &self,
+        request: Request<'_>,
+        filter: &ReadFilter,
+        rows: Vec<VisibleTransfer>,
+    ) -> Result<Payment, AuthError> {
         let legs = self
             .details_of(request, filter, rows, Completeness::Required)
             .await?;

@@ -273,6 +273,7 @@ hold-days = Days until it expires
 hold-days-hint = With 0, the hold never expires.
 hold-resolved-at = Ended
 hold-resolved-by = Ended by transfer
+hold-amount = Amount of the hold
 hold-added = Increase
 hold-new-total = New total of the payment
 hold-renewed-by = Continued as hold

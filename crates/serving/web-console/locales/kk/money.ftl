@@ -270,6 +270,7 @@ hold-days = Мерзімі, күн
 hold-days-hint = 0 болса, резерв мерзімсіз.
 hold-resolved-at = Аяқталды
 hold-resolved-by = Аяқтаған аударым
+hold-amount = Резерв сомасы
 hold-added = Ұлғайту
 hold-new-total = Төлемнің жаңа сомасы
 hold-renewed-by = Жалғастырған резерв

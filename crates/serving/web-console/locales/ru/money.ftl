@@ -270,6 +270,7 @@ hold-days = Срок, дней
 hold-days-hint = При 0 блокировка бессрочная.
 hold-resolved-at = Завершена
 hold-resolved-by = Завершена переводом
+hold-amount = Сумма блокировки
 hold-added = Увеличение
 hold-new-total = Новая сумма платежа
 hold-renewed-by = Продолжена блокировкой

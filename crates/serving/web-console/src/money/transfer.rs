@@ -36,7 +36,8 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
         None => refunds(&v, transfer).await?,
     };
     let directory = Directory::load(&v, &transfers::account_ids(legs.iter().chain(&history))).await?;
-    let mut facts = facts(&v, &directory, transfer);
+    let captured = captured_amount(transfer, &history);
+    let mut facts = facts(&v, &directory, transfer, captured);
     facts.push(author_fact(&v, payment));
     let proof = proof::card(&v, id).await;
     let title = match Effect::of(transfer) {
@@ -44,8 +45,12 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
         Effect::Refund => t!(v, "refund"),
         _ => t!(v, "transfer"),
     };
+    let headline = Payment {
+        amount: captured.unwrap_or(transfer.amount.0),
+        ..Payment::from(transfer)
+    };
     let body = html! {
-        (figure(&v, &directory, &Payment::from(transfer)))
+        (figure(&v, &directory, &headline))
         (ui::facts(&facts))
         (metadata_details(&v, &transfer.metadata, &transfer.metadata_withheld))
     };
@@ -56,7 +61,7 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
             @if transfer.facts.pooled { (ui::notice(Tone::Neutral, t!(v, "transfer-pooled"))) }
             @if transfer.facts.incomplete { (ui::notice(Tone::Warn, t!(v, "transfer-incomplete"))) }
             (actions(&v, &subject))
-            (ui::card_with(&t!(v, "money-details"), status(&v, transfer), body))
+            (ui::card_with(&t!(v, "money-details"), status(&v, transfer, captured.is_some()), body))
             (transaction_card(&v, &directory, &subject))
             @if !history.is_empty() {
                 @let heading = t!(v, "payments-history");
@@ -66,6 +71,20 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
         }
     };
     Ok(v.page(&title, content))
+}
+
+/// What a hold and the holds that continue it have captured, if any was posted. `history` has the transfers of its payment,
+/// oldest first.
+fn captured_amount(hold: &StoredTransfer, history: &[StoredTransfer]) -> Option<u128> {
+    let status = hold.hold.as_ref()?;
+    let (mut posted, mut next) = (Vec::from_iter(status.posted_amount), status.renewed_by);
+    for row in history {
+        if let Some(renewal) = row.hold.as_ref().filter(|_| next == Some(row.id)) {
+            posted.extend(renewal.posted_amount);
+            next = renewal.renewed_by;
+        }
+    }
+    posted.into_iter().map(|it| it.0).reduce(u128::saturating_add)
 }
 
 async fn payment_with_author(v: &Visitor, transfer: Option<&StoredTransfer>) -> Option<WholePayment> {
@@ -103,12 +122,12 @@ pub(super) fn figure(v: &Visitor, directory: &Directory, transfer: &Payment) -> 
     }
 }
 
-fn status(v: &Visitor, transfer: &StoredTransfer) -> Html {
+fn status(v: &Visitor, transfer: &StoredTransfer, is_captured: bool) -> Html {
     let hold = transfer.hold.as_ref().map(|hold| hold.state);
     let refunds = transfer.refunds.as_ref().filter(|it| it.refunded.0 > 0);
     match (hold, refunds.map(|it| it.refundable.0)) {
+        _ if is_captured => Effect::Captured.badge(v),
         (Some(HoldState::Open), _) => ui::badge(Tone::Warn, &t!(v, "hold-open")),
-        (Some(HoldState::Posted), _) => Effect::Captured.badge(v),
         (Some(HoldState::Voided), _) => Effect::Released.badge(v),
         (Some(HoldState::Expired), _) => Effect::Expired.badge(v),
         (_, Some(0)) => ui::badge(Tone::Neutral, &t!(v, "transfer-refunded")),
@@ -227,7 +246,12 @@ pub(super) fn party_facts(v: &Visitor, directory: &Directory, transfer: &Payment
     ]
 }
 
-fn facts(v: &Visitor, directory: &Directory, transfer: &StoredTransfer) -> Vec<(String, Html)> {
+fn facts(
+    v: &Visitor,
+    directory: &Directory,
+    transfer: &StoredTransfer,
+    captured: Option<u128>,
+) -> Vec<(String, Html)> {
     let (hold, refunds) = (transfer.hold.as_ref(), transfer.refunds.as_ref());
     let time = |time: Option<Decimal>| time.map(|time| v.time(time)).unwrap_or_default();
     let money = |amount: Option<Decimal>| match amount {
@@ -248,7 +272,8 @@ fn facts(v: &Visitor, directory: &Directory, transfer: &StoredTransfer) -> Vec<(
             t!(v, "hold-resolved-at"),
             time(hold.and_then(|it| it.resolved_at)),
         ),
-        (t!(v, "hold-posted"), money(hold.and_then(|it| it.posted_amount))),
+        (t!(v, "hold-amount"), money(captured.map(|_| transfer.amount))),
+        (t!(v, "hold-posted"), money(captured.map(Decimal))),
         (
             t!(v, "hold-resolved-by"),
             related(hold.and_then(|it| it.resolved_by)),

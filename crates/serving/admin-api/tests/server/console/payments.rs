@@ -1,7 +1,7 @@
 //! The console shows whole payments, and acts on all of their legs together.
 
 use super::forms::{book_twice, preview};
-use super::support::{AIDA, BOLAT, CASH, Console, TRANSACTION};
+use super::support::{AIDA, BOLAT, CASH, Console, HOLD, TRANSACTION};
 use serde_json::{Value, json};
 
 /// Holds 5.00 of Aida's money in two legs, and returns the path of the transaction's page.
@@ -89,6 +89,33 @@ async fn a_held_transaction_is_captured_or_released_as_a_unit() {
     }
     book_twice(&console, "/console/transactions/700/reversal", &[]).await;
     assert_eq!(console.funds(AIDA).await, [97_000, 96_000]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partly_captured_hold_shows_what_was_captured_and_a_form_refunds_what_it_shows() {
+    let console = Console::with_bank().await;
+    let (route, page) = (
+        format!("/v1/transfers/{HOLD}/capture"),
+        format!("/console/transfers/{HOLD}"),
+    );
+    assert_shows(&console, &page, r#"<p class="figure"><strong>10.00<"#).await;
+    for (id, amount, headline) in [(801, 200, "2.00"), (802, 150, "3.50")] {
+        let capture = json!({ "id": id, "amount": amount, "final": false });
+        console.rest("POST", &route, capture).await;
+        assert_shows(
+            &console,
+            &page,
+            &format!(r#"<p class="figure"><strong>{headline}<"#),
+        )
+        .await;
+    }
+
+    let namesake =
+        json!({ "debit_account_id": "1", "credit_account_id": "2", "amount": "20", "ledger": 1, "code": 1 });
+    console.rest("PUT", "/v1/transfers/801", namesake).await;
+    book_twice(&console, "/console/transfers/801/reversal", &[]).await;
+    let reversed = console.rest("GET", "/v1/transfers/801", Value::Null).await;
+    assert_eq!(reversed["refunds"]["refunded"], "20");
 }
 
 #[tokio::test(flavor = "multi_thread")]

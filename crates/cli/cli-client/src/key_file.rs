@@ -4,9 +4,11 @@
 use anyhow::{Context, Result, bail, ensure};
 use connect::{Address, Host, Secret, Tls, Token};
 use durable_file::Mode;
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 /// The environment variable that overrides the default path.
 const KEY_FILE_VARIABLE: &str = "SHANRAQ_KEY_FILE";
@@ -143,6 +145,16 @@ pub fn write_private(path: &Path, text: &str) -> Result<()> {
         .with_context(|| format!("cannot write {}", path.display()))
 }
 
+/// A command can open several connections to one server.
+fn warn_once(warning: String) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut printed = PRINTED.lock().unwrap_or_else(PoisonError::into_inner);
+    if !printed.contains(&warning) {
+        eprintln!("{warning}");
+        printed.insert(warning);
+    }
+}
+
 /// Returns the credential for a server: the stored key, if it was saved for that server. It is sent in
 /// plaintext beyond loopback only if [`PLAINTEXT_VARIABLE`] allows that.
 pub fn token_for(url: &str, tls: &Tls) -> Result<Token> {
@@ -156,10 +168,10 @@ pub fn token_for(url: &str, tls: &Tls) -> Result<Token> {
         return Ok(Token::None);
     };
     if !is_saved_for(url)? {
-        eprintln!(
+        warn_once(format!(
             "not sending the saved key to {url}; if that is the same ledger, add the address to {}",
             addresses_path()?.display()
-        );
+        ));
         return Ok(Token::None);
     }
     if metadata.permissions().mode() & 0o077 != 0 {
@@ -169,9 +181,9 @@ pub fn token_for(url: &str, tls: &Tls) -> Result<Token> {
         );
     }
     if !is_private_connection(url, tls) && std::env::var_os(PLAINTEXT_VARIABLE).is_none_or(|it| it != "1") {
-        eprintln!(
+        warn_once(format!(
             "not sending the key to {url} in plaintext; use https:// with --ca-file, or set {PLAINTEXT_VARIABLE}=1"
-        );
+        ));
         return Ok(Token::None);
     }
     Ok(Token::Key(Secret::from_file(&path)?))

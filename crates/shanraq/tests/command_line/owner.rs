@@ -115,6 +115,12 @@ fn a_saved_key_goes_only_to_the_addresses_that_are_listed_for_it() {
     let _taken = std::net::TcpListener::bind(&node.address);
     let moved = Node::start_in(&home.join("data"));
     run(home, &moved.address, "access user list").assert_fails(1, &["key.addresses", "a key is required"]);
+    let warnings = run(home, &moved.address, "status").stderr;
+    assert_eq!(
+        warnings.matches("not sending the saved key").count(),
+        1,
+        "{warnings}"
+    );
     run(home, &moved.address, "logout").assert_fails(1, &["--address"]);
     let listed = format!("{}\r\n{}\r\n", node.address, moved.address);
     std::fs::write(home.join(".config/shanraq/key.addresses"), listed).unwrap();

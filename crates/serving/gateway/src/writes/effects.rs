@@ -26,7 +26,10 @@ pub(crate) struct Decision {
     pub preconditions: Preconditions,
 }
 
-pub(crate) fn resolves_hold(transfer: &Transfer) -> bool {
+/// Whether a transfer is a post or a void, which takes what it omits from its hold.
+#[inline]
+#[must_use]
+pub fn resolves_hold(transfer: &Transfer) -> bool {
     transfer
         .flags
         .intersects(Flags::POST_PENDING_TRANSFER | Flags::VOID_PENDING_TRANSFER)

@@ -4,7 +4,7 @@ use super::{Batch, DEFAULT_CODE, FieldReader, parse_batch};
 use crate::error::ApiError;
 use crate::rest::body::{Path, parse, without_nulls};
 use crate::rest::details::{DETAIL_COUNT, with_detail_names};
-use gateway::{OpenLedger, PaymentText};
+use gateway::{OpenLedger, PaymentText, resolves_hold};
 use ledger::{AccountId, Amount, Code, LedgerId, TimestampNs, Transfer, TransferFlags, TransferId};
 use wire::flags;
 
@@ -73,11 +73,6 @@ fn read_rest_of_transfer(
     Ok(())
 }
 
-/// A post or a void takes what it omits from its hold.
-fn resolves_hold(flags: TransferFlags) -> bool {
-    flags.intersects(TransferFlags::POST_PENDING_TRANSFER | TransferFlags::VOID_PENDING_TRANSFER)
-}
-
 fn open_ledger(
     fields: &TransferReader<'_, '_>,
     transfer: &Transfer,
@@ -87,8 +82,7 @@ fn open_ledger(
         Some((value, path)) => Some((value.string(&path)?.into_owned(), path.pointer())),
         None => None,
     };
-    let is_omitted =
-        transfer.ledger.0 == 0 && !resolves_hold(transfer.flags) && fields.value("ledger").is_none();
+    let is_omitted = transfer.ledger.0 == 0 && !resolves_hold(transfer) && fields.value("ledger").is_none();
     Ok((is_omitted || currency.is_some()).then_some(OpenLedger { index, currency }))
 }
 
@@ -115,6 +109,10 @@ fn read_transfer(fields: &TransferReader<'_, '_>) -> Result<Transfer, ApiError> 
             .value("flags")
             .map_or(Ok(0), |(value, path)| value.flags(&path, flags::transfer_names()))?,
     );
+    let inherits_code = resolves_hold(&Transfer {
+        flags,
+        ..Transfer::default()
+    });
     Ok(Transfer {
         id: TransferId(fields.id("id")?),
         debit_account_id: AccountId(fields.id("debit_account_id")?),
@@ -126,11 +124,7 @@ fn read_transfer(fields: &TransferReader<'_, '_>) -> Result<Transfer, ApiError> 
         user_data_32: fields.small_integer("user_data_32", u32::MAX)?,
         timeout: fields.small_integer("timeout", u32::MAX)?,
         ledger: LedgerId(fields.small_integer("ledger", u32::MAX)?),
-        code: fields.code_or(if resolves_hold(flags) {
-            Code(0)
-        } else {
-            DEFAULT_CODE
-        })?,
+        code: fields.code_or(if inherits_code { Code(0) } else { DEFAULT_CODE })?,
         flags: match fields.value("not_before") {
             Some(_) => flags | TransferFlags::SCHEDULED,
             None => flags,

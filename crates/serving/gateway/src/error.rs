@@ -58,6 +58,9 @@ pub enum AuthError {
     /// The request needs one transfer, and its id names a payment with several legs.
     #[error("the id names several legs")]
     SeveralLegs,
+    /// The request moves money, and its id names both a transfer and a capture, a void, an adjustment or a refund.
+    #[error("the id names two payments")]
+    AmbiguousId,
     /// An event cursor names a block that this journal does not have.
     #[error("the cursor is unknown")]
     UnknownCursor,

@@ -30,6 +30,7 @@ pub(crate) mod write_path;
 
 pub use account_numbers::NumberRefusal;
 pub use account_openings::{AccountOpening, OpenedAccount};
+pub use effects::resolves_hold;
 pub use follow_up::FollowUp;
 pub use idempotency::{KeyScope, RequestKey};
 pub use journal_entries::{EntryOutcome, JournalEntry};

@@ -48,6 +48,10 @@ impl From<AuthError> for ApiError {
                 "id",
                 "names a payment with several legs, but this route needs one; use the same route below /v1/transactions/{id}, or the id of one leg",
             ),
+            AuthError::AmbiguousId => Self::invalid_parameter(
+                "id",
+                "names both a transfer and a capture, void, adjustment or refund; repeat the request with ?kind=transfer for the transfer, or below /v1/transactions/{id} for the other",
+            ),
             AuthError::UnknownCursor => Self::invalid_parameter(
                 "cursor",
                 "is from another ledger, or from events that a restore or a failover discarded; continue with `since`",

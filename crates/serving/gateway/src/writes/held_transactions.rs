@@ -72,7 +72,7 @@ impl Writes {
     ) -> Result<TransactionResult, AuthError> {
         let legs = self
             .reads
-            .holds_to_change(as_lookup(request), Route::Transaction, held)
+            .holds_to_change(as_lookup(request), Route::Transaction, held, follow_up)
             .await?;
         self.change_holds(request, legs, change, follow_up).await
     }
@@ -88,7 +88,7 @@ impl Writes {
     ) -> Result<TransactionResult, AuthError> {
         let legs = self
             .reads
-            .holds_to_change(as_lookup(request), Route::Transfer, hold.0)
+            .holds_to_change(as_lookup(request), Route::Transfer, hold.0, follow_up)
             .await?;
         if matches!(change, HoldChange::Adjust { added: Some(_), .. })
             && legs.len() == 1

@@ -3,12 +3,17 @@
 SKIPPED = {
     "rust": {
         "a_hit_waits_for_review_only_after_an_opt_in": "the client has no option for reviews",
+        "a_repeated_chain_of_openings_is_done_unless_a_part_differs": "a gRPC account has no parts",
+        "a_statement_has_exact_amounts_and_takes_days_or_times": "the client has no method for statements",
+        "an_account_opens_once_with_all_its_parts": "a gRPC account has no parts",
+        "an_opening_waits_for_approval_only_after_an_opt_in": "a gRPC account has no parts",
         "an_amount_out_of_range_is_never_sent": "a gRPC message cannot hold such an amount",
+        "every_kind_of_payment_states_its_details": "the client has no details",
         "batches_stay_within_the_size_limit": "a shared gRPC request has no metadata, so it is below 2 MiB",
     },
 }
 
-# These cases read or rewrite JSON and HTTP headers, so a gRPC library runs them with its REST methods.
+# These cases need details, JSON or HTTP headers, so a gRPC library runs them with its REST methods.
 OVER_REST = {
     "a_transfer_that_needs_approval_does_not_fail_its_batch",
     "a_transfer_that_the_node_names_as_forbidden_is_not_sent_again",

@@ -33,8 +33,15 @@ func (c *Client) CreateAccounts(ctx context.Context, accounts []NewAccount) ([]R
 			return nil, err
 		}
 		b.add(account.ID, body, slices.Contains(account.Flags, AccountFlagLinked))
+		b.needsDistinctIDs = b.needsDistinctIDs || account.isOpening()
 	}
 	return c.create(ctx, b)
+}
+
+// isOpening reports whether the account has parts, or relies on the node's defaults.
+func (a NewAccount) isOpening() bool {
+	return a.Code == 0 || cmp.Or(a.Currency, string(a.Kind), a.Name, a.AccountNumber) != "" || len(a.Aliases) > 0 ||
+		!cmp.Or(a.Customer, a.OverdraftLimit).IsZero()
 }
 
 // CreateTransfers books up to 8,190 transfers in one request, and returns one result for each, in order.
@@ -80,6 +87,8 @@ type batch struct {
 	ids    []Uint128
 	bodies [][]byte
 	linked []bool
+	// A node refuses a request with an opening if it has an id twice.
+	needsDistinctIDs bool
 }
 
 func (b *batch) add(id Uint128, body []byte, linked bool) {
@@ -143,8 +152,7 @@ func (b *batch) unexamined(results []TransferResult) (members []chainMember) {
 
 // resolveChains finds out whether unexamined records were applied by an earlier request.
 func (c *Client) resolveChains(ctx context.Context, b batch, members []chainMember, results []Result) {
-	// Two records for each member, with the largest metadata, stay below the default limit of a request.
-	for part := range slices.Chunk(members, 500) {
+	for _, part := range b.comparisons(members) {
 		compared, err := c.compare(ctx, b, part)
 		for _, member := range part {
 			id := b.ids[member.index]
@@ -155,6 +163,27 @@ func (c *Client) resolveChains(ctx context.Context, b batch, members []chainMemb
 			}
 		}
 	}
+}
+
+// comparisons divides members among requests. Each member is sent with the last record of its chain, so a request that
+// needs distinct ids takes only one member of a chain.
+func (b *batch) comparisons(members []chainMember) (parts [][]chainMember) {
+	rounds := [][]chainMember{members}
+	if b.needsDistinctIDs {
+		rounds = nil
+		for _, member := range members {
+			distance := member.last - member.index
+			for len(rounds) <= distance {
+				rounds = append(rounds, nil)
+			}
+			rounds[distance] = append(rounds[distance], member)
+		}
+	}
+	for _, round := range rounds {
+		// Two records for each member, with the largest metadata, stay below the default limit of a request.
+		parts = slices.AppendSeq(parts, slices.Chunk(round, 500))
+	}
+	return parts
 }
 
 // compare lets the ledger compare records with the stored ones, which needs its rules for inherited fields and

@@ -185,7 +185,7 @@ func (c *Client) exchange(ctx context.Context, address string, r request) ([]byt
 	// A proposal for a shared batch could later book transfers that were reported as not done.
 	if !strings.HasPrefix(r.path, "/v1/webhooks") {
 		// A review by itself covers only payments.
-		proposes := r.review && strings.HasSuffix(r.path, "/overdraft")
+		proposes := r.review && (r.path == "/v1/accounts" || strings.HasSuffix(r.path, "/overdraft"))
 		outgoing.Header.Set("Shanraq-Propose", strconv.FormatBool(proposes))
 	}
 	if r.review {

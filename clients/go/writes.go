@@ -10,6 +10,32 @@ import (
 	"slices"
 )
 
+// AccountParts are the optional parts of an account that [Client.OpenAccount] opens.
+type AccountParts struct {
+	// ID is made by the library if it is 0.
+	ID Uint128
+	// Kind is [NewAccountKindCustomer] by default. Such an account cannot be overdrawn beyond its limit.
+	Kind NewAccountKind
+	// AccountNumber is a permanent IBAN or other number.
+	AccountNumber string
+	// Customer is your id of the account's owner.
+	Customer       Uint128
+	OverdraftLimit Uint128
+	Metadata       json.RawMessage
+}
+
+// OpenAccount opens an account with all its parts, and returns its id, also with an error. A second call opens another
+// account, unless it has the same ID or idempotency key. [Client.CreateAccount] takes every other field.
+//
+// If a part needs approval, the error wraps an [InvalidError], or a [WaitingError] after [Client.WithReview].
+func (c *Client) OpenAccount(ctx context.Context, name, currency string, parts AccountParts) (Uint128, error) {
+	return c.CreateAccount(ctx, NewAccount{
+		ID: parts.ID, Name: name, Currency: currency, Kind: cmp.Or(parts.Kind, NewAccountKindCustomer),
+		AccountNumber: parts.AccountNumber, Customer: parts.Customer, OverdraftLimit: parts.OverdraftLimit,
+		Metadata: parts.Metadata,
+	})
+}
+
 // CreateAccount returns the account's id, which it makes if there is none.
 func (c *Client) CreateAccount(ctx context.Context, account NewAccount) (Uint128, error) {
 	return only(c.CreateAccounts(ctx, []NewAccount{account}))
@@ -75,6 +101,11 @@ type NewCapture struct {
 	// Amount is the part to book, or nil for the whole hold.
 	Amount   *Uint128
 	Metadata json.RawMessage
+	// Currency must be that of the hold, if it is set.
+	Currency string
+	// The capture inherits the details that it does not state.
+	Debtor, Creditor                *Party
+	Remittance, EndToEndID, Purpose string
 }
 
 // Capture ends a hold by booking it, and returns the capture's id.
@@ -124,7 +155,8 @@ func chainError(ids []Uint128, results []Result) error {
 func (c NewCapture) transfer() NewTransfer {
 	return NewTransfer{
 		ID: c.ID, PendingID: c.PendingID, Amount: *cmp.Or(c.Amount, &maxUint128),
-		Metadata: c.Metadata, Flags: []TransferFlag{TransferFlagPostPendingTransfer},
+		Metadata: c.Metadata, Currency: c.Currency, Flags: []TransferFlag{TransferFlagPostPendingTransfer},
+		Debtor: c.Debtor, Creditor: c.Creditor, Remittance: c.Remittance, EndToEndID: c.EndToEndID, Purpose: c.Purpose,
 	}
 }
 
@@ -152,12 +184,19 @@ type NewVoid struct {
 	// PendingID is the id of the hold.
 	PendingID Uint128
 	Metadata  json.RawMessage
+	// Currency must be that of the hold, if it is set.
+	Currency string
+	// The void inherits the details that it does not state.
+	Debtor, Creditor                *Party
+	Remittance, EndToEndID, Purpose string
 }
 
 // Void ends a hold without booking it, and returns the void's id.
 func (c *Client) Void(ctx context.Context, void NewVoid) (Uint128, error) {
 	return c.Transfer(ctx, NewTransfer{
-		ID: void.ID, PendingID: void.PendingID, Metadata: void.Metadata,
+		ID: void.ID, PendingID: void.PendingID, Metadata: void.Metadata, Currency: void.Currency,
+		Debtor: void.Debtor, Creditor: void.Creditor,
+		Remittance: void.Remittance, EndToEndID: void.EndToEndID, Purpose: void.Purpose,
 		Flags: []TransferFlag{TransferFlagVoidPendingTransfer},
 	})
 }

@@ -20,15 +20,11 @@ type request struct {
 	Op            string
 	ID            shanraq.Uint128
 	AccountID     shanraq.Uint128 `json:"account_id"`
-	PendingID     shanraq.Uint128 `json:"pending_id"`
 	TransferID    shanraq.Uint128 `json:"transfer_id"`
 	Amount        *shanraq.Uint128
 	Beside        *shanraq.Uint128
-	Accounts      json.RawMessage
 	Transfers     []json.RawMessage
 	Transfer      shanraq.NewTransfer
-	Postings      []shanraq.Posting
-	Code          uint16
 	PageSize      int `json:"page_size"`
 	Count         int
 	Cursor        string
@@ -42,14 +38,21 @@ type request struct {
 	Method        string
 	Path          string
 	URL           string
-	Currency      string
-	Final         *bool
-	AddAmount     shanraq.Uint128         `json:"add_amount"`
-	AddAccounts   []shanraq.AccountAmount `json:"add_accounts"`
-	Timeout       *uint32
 	Types         []string
 	Transactions  []shanraq.CreateTransaction
+	From, To      string
+	TimeZone      string `json:"time_zone"`
 	writeOptions
+	// line is the whole request, from which the library's own types read their fields.
+	line json.RawMessage
+}
+
+// fields decodes the request as one of the library's types.
+func fields[T any](r request) (value T) {
+	if err := json.Unmarshal(r.line, &value); err != nil {
+		panic(err)
+	}
+	return value
 }
 
 type writeOptions struct {
@@ -77,9 +80,12 @@ func main() {
 	input, output := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for {
 		var r request
-		err := input.Decode(&r)
+		err := input.Decode(&r.line)
 		if err == io.EOF {
 			return
+		}
+		if err == nil {
+			err = json.Unmarshal(r.line, &r)
 		}
 		if err == nil {
 			err = output.Encode(handle(context.Background(), r.apply(client), r))
@@ -98,13 +104,21 @@ func milliseconds(variable string) time.Duration {
 func handle(ctx context.Context, client *shanraq.Client, r request) object {
 	switch r.Op {
 	case "create_accounts":
-		results, err := client.CreateAccounts(ctx, accounts[shanraq.NewAccount](r))
+		results, err := client.CreateAccounts(ctx, fields[struct{ Accounts []shanraq.NewAccount }](r).Accounts)
 		for _, result := range results {
 			if result.Err != nil {
 				return written(result.ID, result.Err)
 			}
 		}
 		return outcome(err, object{})
+	case "open_account":
+		it := fields[shanraq.NewAccount](r)
+		return written(client.OpenAccount(ctx, it.Name, it.Currency, shanraq.AccountParts{
+			ID: it.ID, Kind: it.Kind, AccountNumber: it.AccountNumber, Customer: it.Customer,
+			OverdraftLimit: it.OverdraftLimit, Metadata: it.Metadata,
+		}))
+	case "statement":
+		return statement(ctx, client, r)
 	case "transfers":
 		outcomes := make([]object, len(r.Transfers))
 		var calls sync.WaitGroup
@@ -139,11 +153,19 @@ func handle(ctx context.Context, client *shanraq.Client, r request) object {
 	case "hold":
 		return written(client.Hold(ctx, r.Transfer))
 	case "capture":
-		return written(client.Capture(ctx, shanraq.NewCapture{ID: r.ID, PendingID: r.PendingID, Amount: r.Amount}))
+		it := fields[shanraq.NewTransfer](r)
+		return written(client.Capture(ctx, shanraq.NewCapture{
+			ID: it.ID, PendingID: it.PendingID, Amount: r.Amount, Debtor: it.Debtor, Creditor: it.Creditor,
+			Remittance: it.Remittance, EndToEndID: it.EndToEndID, Purpose: it.Purpose,
+		}))
 	case "void":
-		return written(client.Void(ctx, shanraq.NewVoid{ID: r.ID, PendingID: r.PendingID}))
+		it := fields[shanraq.NewTransfer](r)
+		return written(client.Void(ctx, shanraq.NewVoid{
+			ID: it.ID, PendingID: it.PendingID, Debtor: it.Debtor, Creditor: it.Creditor,
+			Remittance: it.Remittance, EndToEndID: it.EndToEndID, Purpose: it.Purpose,
+		}))
 	case "refund":
-		return written(client.Refund(ctx, r.TransferID, shanraq.CreateRefund{ID: r.ID, Amount: *r.Amount}))
+		return written(client.Refund(ctx, r.TransferID, fields[shanraq.CreateRefund](r)))
 	case "balance":
 		balance, err := client.Balance(ctx, r.AccountID)
 		if err != nil {
@@ -175,49 +197,32 @@ func handle(ctx context.Context, client *shanraq.Client, r request) object {
 	return handlePayment(ctx, client, r)
 }
 
-// accounts decodes the field of that name, whose type depends on the operation.
-func accounts[T any](r request) (list []T) {
-	if r.Accounts != nil {
-		if err := json.Unmarshal(r.Accounts, &list); err != nil {
-			panic(err)
-		}
-	}
-	return list
-}
-
 func handlePayment(ctx context.Context, client *shanraq.Client, r request) object {
-	transaction := shanraq.CreateTransaction{ID: r.ID, Code: r.Code, Postings: r.Postings, Pending: r.Pending, Reference: r.Reference, Currency: r.Currency}
-	var legs []shanraq.TransferAmount
-	if err := json.Unmarshal(shanraq.Must(json.Marshal(r.Transfers)), &legs); err != nil {
-		panic(err)
-	}
-	capture := shanraq.CaptureTransaction{ID: r.ID, Amount: r.Amount, Accounts: accounts[shanraq.AccountAmount](r), Transfers: legs, Final: r.Final}
-	adjustment := shanraq.AdjustHold{ID: r.ID, AddAmount: r.AddAmount, AddAccounts: r.AddAccounts, Timeout: r.Timeout}
 	switch r.Op {
 	case "transaction":
-		return written(client.Transaction(ctx, transaction))
+		return written(client.Transaction(ctx, fields[shanraq.CreateTransaction](r)))
 	case "reverse":
-		return written(client.Reverse(ctx, r.TransferID, shanraq.CreateReversal{ID: r.ID}))
+		return written(client.Reverse(ctx, r.TransferID, fields[shanraq.CreateReversal](r)))
 	case "capture_transaction":
-		return written(client.CaptureTransaction(ctx, r.TransactionID, capture))
+		return written(client.CaptureTransaction(ctx, r.TransactionID, fields[shanraq.CaptureTransaction](r)))
 	case "adjust_transaction":
-		return written(client.AdjustTransaction(ctx, r.TransactionID, adjustment))
+		return written(client.AdjustTransaction(ctx, r.TransactionID, fields[shanraq.AdjustHold](r)))
 	case "capture_transfer":
-		return written(client.CaptureTransfer(ctx, r.TransferID, capture))
+		return written(client.CaptureTransfer(ctx, r.TransferID, fields[shanraq.CaptureTransaction](r)))
 	case "void_transfer":
-		return written(client.VoidTransfer(ctx, r.TransferID, shanraq.VoidTransaction{ID: r.ID}))
+		return written(client.VoidTransfer(ctx, r.TransferID, fields[shanraq.VoidTransaction](r)))
 	case "adjust_transfer":
-		return written(client.AdjustTransfer(ctx, r.TransferID, adjustment))
+		return written(client.AdjustTransfer(ctx, r.TransferID, fields[shanraq.AdjustHold](r)))
 	case "void_transaction":
-		return written(client.VoidTransaction(ctx, r.TransactionID, shanraq.VoidTransaction{ID: r.ID}))
+		return written(client.VoidTransaction(ctx, r.TransactionID, fields[shanraq.VoidTransaction](r)))
 	case "refund_transaction":
-		return written(client.RefundTransaction(ctx, r.TransactionID, shanraq.RefundTransaction{ID: r.ID, Amount: r.Amount, Accounts: accounts[shanraq.AccountAmount](r), Transfers: legs}))
+		return written(client.RefundTransaction(ctx, r.TransactionID, fields[shanraq.RefundTransaction](r)))
 	case "reverse_transaction":
-		return written(client.ReverseTransaction(ctx, r.TransactionID, shanraq.CreateReversal{ID: r.ID}))
+		return written(client.ReverseTransaction(ctx, r.TransactionID, fields[shanraq.CreateReversal](r)))
 	case "preview":
 		return previewed(client.Preview(ctx, r.Transfer))
 	case "preview_transaction":
-		return previewed(client.PreviewTransaction(ctx, transaction))
+		return previewed(client.PreviewTransaction(ctx, fields[shanraq.CreateTransaction](r)))
 	case "cancel":
 		var codes []shanraq.CancelResultResult
 		results, err := client.CancelTransfers(ctx, r.IDs)
@@ -242,6 +247,28 @@ func handlePayment(ctx context.Context, client *shanraq.Client, r request) objec
 		return outcome(err, object{"state": payment.State})
 	}
 	panic("unknown operation " + r.Op)
+}
+
+func statement(ctx context.Context, client *shanraq.Client, r request) object {
+	query := shanraq.QueryStatement{From: bound(r.From), To: bound(r.To), TimeZone: r.TimeZone, Pending: r.Pending}
+	found, err := client.Statement(ctx, r.AccountID, query)
+	entries := [][]any{}
+	for _, it := range found.Entries {
+		entries = append(entries, []any{it.TransferID, it.Status, it.Direction, it.Amount, it.Remittance, it.EndToEndID})
+	}
+	return outcome(err, object{
+		"owner": found.Owner, "closing_balance": found.ClosingBalance, "from_s": found.From.Unix(), "entries": entries,
+	})
+}
+
+func bound(text string) shanraq.Bound {
+	if text == "" {
+		return shanraq.Bound{}
+	}
+	if day, err := time.Parse(time.DateOnly, text); err == nil {
+		return shanraq.Day(day.Date())
+	}
+	return shanraq.Instant(shanraq.Must(time.Parse(time.RFC3339, text)))
 }
 
 func previewed(preview shanraq.Preview, err error) object {

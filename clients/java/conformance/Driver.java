@@ -13,6 +13,9 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.math.BigInteger;
 import java.time.Duration;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.ZoneId;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -28,6 +31,7 @@ import shanraq.client.InvalidException;
 import shanraq.client.Options;
 import shanraq.client.RefusedException;
 import shanraq.client.ShanraqException;
+import shanraq.client.StatementQuery;
 import shanraq.client.UnknownException;
 import shanraq.client.WaitingException;
 import shanraq.client.WebhookException;
@@ -85,6 +89,8 @@ public final class Driver {
     var keyed = takeOptions(request);
     return switch (operation) {
       case "create_accounts" -> outcome(reply -> createAccounts(request, reply));
+      case "open_account" -> write(() -> openAccount(keyed, request));
+      case "statement" -> outcome(reply -> statement(request, reply));
       case "transfers" -> transfers(request);
       case "transaction" -> transaction(keyed, request);
       case "transactions" -> transactions(request.get("transactions"));
@@ -131,6 +137,35 @@ public final class Driver {
         .filter(account -> !Client.isDone(account.result()))
         .findFirst()
         .ifPresent(account -> reply.put("outcome", "not_done").put("result", account.result()));
+  }
+
+  private static BigInteger openAccount(Client client, ObjectNode parts) {
+    var name = parts.remove("name").asText();
+    var currency = parts.remove("currency").asText();
+    return client.openAccount(name, currency, JSON.convertValue(parts, NewAccount.class));
+  }
+
+  private void statement(JsonNode request, ObjectNode reply) {
+    var query = new StatementQuery().pending(request.has("pending"));
+    if (request.has("from")) {
+      query.from(LocalDate.parse(request.get("from").asText()));
+      query.timeZone(ZoneId.of(request.get("time_zone").asText()));
+    }
+    var to = request.path("to").asText();
+    if (to.contains("T")) {
+      query.to(Instant.parse(to));
+    } else if (!to.isEmpty()) {
+      query.to(LocalDate.parse(to));
+    }
+    var found = client.statement(number(request.get("account_id")), query);
+    reply.put("owner", found.owner()).put("from_s", found.from().toEpochSecond());
+    reply.put("closing_balance", found.closingBalance().toPlainString());
+    var entries = reply.putArray("entries");
+    for (var it : found.entries()) {
+      var row = entries.addArray().add(it.transferId().toString()).add(it.status());
+      row.add(it.direction()).add(it.amount().toPlainString());
+      row.add(it.remittance()).add(it.endToEndId());
+    }
   }
 
   private ObjectNode transfers(JsonNode request) {

@@ -6,6 +6,7 @@ import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
+from datetime import date, datetime
 from itertools import islice
 from typing import Any
 
@@ -16,6 +17,7 @@ from shanraq import CreateTransaction, NewAccount, NewTransfer, QueryTransfers
 from shanraq.models import TransactionResult
 
 Json = dict[str, Any]
+DETAILS = ("debtor", "creditor", "remittance", "end_to_end_id", "purpose")
 
 client_type: Any = OnLoop if "--asyncio" in sys.argv else shanraq.Client
 ledger: shanraq.Client = client_type(
@@ -80,6 +82,7 @@ def by_account(amounts: list[Json]) -> dict[int | str, int]:
 def book(op: str, request: Json) -> int:
     key = request.pop("idempotency_key", None)
     own: Json = {"id": number(request, "id"), "idempotency_key": key}
+    own |= {name: request[name] for name in DETAILS if name in request}
     original = int(
         request.get("pending_id") or request.get("transfer_id") or request.get("transaction_id", 0)
     )
@@ -137,11 +140,34 @@ def manage_webhook(url: str) -> Json:
     }
 
 
+def bound(text: str | None) -> date | None:
+    return None if text is None else (datetime if "T" in text else date).fromisoformat(text)
+
+
+def statement(request: Json) -> Json:
+    account, start, end = request.pop("account_id"), request.pop("from", None), request.pop("to", None)
+    found = ledger.statement(int(account), start=bound(start), end=bound(end), **request)
+    return {
+        "owner": found.owner,
+        "closing_balance": str(found.closing_balance),
+        "from_s": found.start.timestamp(),
+        "entries": [
+            [str(it.transfer_id), it.status, it.direction, str(it.amount), it.remittance, it.end_to_end_id]
+            for it in found.entries
+        ],
+    }
+
+
 def operate(request: Json) -> Json:
     match op := request.pop("op"):
         case "create_accounts":
             receipts = ledger.create_accounts(NewAccount(**it) for it in request["accounts"])
             return next(({"outcome": "not_done", "result": it.result} for it in receipts if not it.done), {})
+        case "open_account":
+            client = ledger.with_review() if request.pop("review", False) else ledger
+            return {"id": str(client.open_account(**request))}
+        case "statement":
+            return statement(request)
         case "preview":
             return ledger.preview(NewTransfer(**request["transfer"])).model_dump()
         case "preview_transaction":

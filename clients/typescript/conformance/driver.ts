@@ -12,12 +12,22 @@ import {
   WaitingError,
   WebhookError,
 } from "shanraq";
-import type { NewAccount, Schemas, TransactionAmounts, TransactionInput, TransferCapture } from "shanraq";
+import type {
+  AccountOpening,
+  NewAccount,
+  Schemas,
+  StatementQuery,
+  TransactionAmounts,
+  TransactionInput,
+  TransferCapture,
+} from "shanraq";
 
 type NewTransfer = Schemas["NewTransfer"];
 type Keyed = { idempotency_key?: string; review?: boolean };
 type Request =
   | { op: "create_accounts"; accounts: NewAccount[] }
+  | ({ op: "open_account" } & AccountOpening)
+  | ({ op: "statement"; account_id: bigint } & StatementQuery)
   | { op: "transfers"; transfers: (NewTransfer & Keyed)[] }
   | ({ op: "transaction" | "preview_transaction" } & TransactionInput)
   | { op: "transactions"; transactions: TransactionInput[] }
@@ -47,7 +57,10 @@ const client = new Client({
 
 /** Converts ids and amounts to bigints. A fraction becomes a number, which the library has to refuse. */
 function revive(value: unknown, key = ""): unknown {
-  if (typeof value === "string" && /^(id|.*_id|amount|add_amount|beside)$/.test(key)) {
+  if (
+    typeof value === "string" &&
+    /^(id|(?!end_to_end).*_id|amount|add_amount|beside|customer|overdraft_limit)$/.test(key)
+  ) {
     return /^-?\d+$/.test(value) ? BigInt(value) : Number(value);
   }
   if (value === null) return undefined;
@@ -78,6 +91,20 @@ const write = (call: Promise<{ id: bigint }>) => outcome(call.then(({ id }) => (
 async function createAccounts(accounts: NewAccount[]): Promise<object> {
   for (const { refusal } of await client.createAccounts(accounts)) if (refusal) throw refusal;
   return {};
+}
+
+async function statement(account: bigint, query: StatementQuery): Promise<object> {
+  const to = typeof query.to === "string" && query.to.includes("T") ? new Date(query.to) : query.to;
+  const { owner, closing_balance, from, entries } = await client.statement(account, { ...query, to });
+  const rows = entries.map((it) => [
+    it.transfer_id,
+    it.status,
+    it.direction,
+    it.amount,
+    it.remittance,
+    it.end_to_end_id,
+  ]);
+  return { owner, closing_balance, from_s: Date.parse(from) / 1000, entries: rows };
 }
 
 async function list(account: bigint, limit: number): Promise<object> {
@@ -130,6 +157,10 @@ async function answer(request: Request & Keyed): Promise<object> {
   switch (request.op) {
     case "create_accounts":
       return outcome(createAccounts(request.accounts));
+    case "open_account":
+      return outcome(client.openAccount(fields(request), optionsOf(request)).then((id) => ({ id })));
+    case "statement":
+      return outcome(statement(request.account_id, request));
     case "transfers":
       return {
         outcomes: await Promise.all(request.transfers.map((it) => write(client.transfer(fields(it), optionsOf(it))))),

@@ -3,7 +3,7 @@ import { Client, NotDoneError, RefusedError, UnknownError } from "shanraq";
 const client = new Client();
 const id = await client.newIdBeside(2n); // Store the id with the order before the first attempt.
 try {
-  await client.transfer({ id, debit_account_id: 2n, credit_account_id: 1n, amount: 999_900n, ledger: 978, code: 200 });
+  await client.transfer({ id, debit_account_id: 2n, credit_account_id: 1n, amount: 999_900n });
   console.log("paid");
 } catch (error) {
   if (error instanceof RefusedError)

@@ -95,7 +95,18 @@ export function difference(sent: Item, stored: Account | Transfer, records: Reco
   const metadata = parse(withoutLoneSurrogates(stringify(item.metadata ?? {})));
   const storedMetadata = parse(withoutLoneSurrogates(stringify(stored.metadata ?? {})));
   if (stored.metadata_withheld === undefined && !isDeepStrictEqual(metadata, storedMetadata)) return "metadata";
-  return undefined;
+  return "amount" in stored ? undefined : differentPart(item as NewAccount, stored);
+}
+
+/** An omitted part is not compared, and neither is a text that the node does not show. */
+function differentPart({ name, account_number, overdraft_limit }: NewAccount, stored: Account): string | undefined {
+  // A node trims names, and stores an IBAN in capitals without spaces.
+  const compact = (text: string) => text.replace(/\s/g, "").toUpperCase();
+  if (name && stored.name && name.trim() !== stored.name) return "name";
+  if (account_number && stored.account_number && compact(account_number) !== compact(stored.account_number)) {
+    return "account_number";
+  }
+  return overdraft_limit && overdraft_limit !== stored.overdraft_limit ? "overdraft_limit" : undefined;
 }
 
 /** A node returns U+FFFD for a stored unpaired surrogate. `JSON.stringify` escapes only the unpaired ones. */

@@ -9,6 +9,7 @@ import { InvalidError, messageOf, RefusedError } from "./errors.js";
 import { Events, type EventOptions } from "./events.js";
 import { Ids } from "./ids.js";
 import { stringify } from "./json.js";
+import { statementRequest, type Statement, type StatementQuery } from "./statement.js";
 import { Transport, withQuery, type Attempt, type Method, type Request } from "./transport.js";
 import { Turns } from "./turns.js";
 import type * as api from "./types.js";
@@ -93,6 +94,15 @@ export class Client {
   async newIdBeside(sibling: bigint, options?: CallOptions): Promise<bigint> {
     decimal(sibling, "sibling");
     return this.#newId(this.#call(options), sibling);
+  }
+
+  /**
+   * Opens an account with all its parts, and returns its id. A second call opens another account, unless it has the
+   * same `id` or key. A part that needs approval rejects with an `InvalidError`, or with a `WaitingError` if `review`
+   * is set. `createAccount` takes every other field.
+   */
+  async openAccount(account: api.AccountOpening, options?: WriteOptions): Promise<bigint> {
+    return (await this.createAccount({ ...account, kind: account.kind ?? "customer" }, options)).id;
   }
 
   async createAccount(account: api.NewAccount, options?: WriteOptions): Promise<api.AccountResult> {
@@ -300,6 +310,11 @@ export class Client {
     const at = options.at === undefined ? undefined : encodeTime(options.at, "at");
     const path = withQuery(`/v1/accounts/${decimal(id, "id")}/balance`, { at });
     return this.#send(this.#call(options), request("Balance", path));
+  }
+
+  /** Returns an account's entries and balances for a period. */
+  async statement(id: bigint, query: StatementQuery = {}, options?: CallOptions): Promise<Statement> {
+    return this.#send(this.#call(options), statementRequest(id, query));
   }
 
   async getTransfer(id: bigint, options?: CallOptions): Promise<api.Transfer> {

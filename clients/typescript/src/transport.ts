@@ -173,7 +173,8 @@ export class Transport {
     // A proposal for a shared batch could later book transfers that were reported as not done.
     if (!request.path.startsWith("/v1/webhooks")) {
       // A review by itself covers only payments.
-      headers["Shanraq-Propose"] = request.review && request.path.endsWith("/overdraft") ? "true" : "false";
+      const changesAccount = request.path === "/v1/accounts" || request.path.endsWith("/overdraft");
+      headers["Shanraq-Propose"] = request.review && changesAccount ? "true" : "false";
     }
     if (request.review) headers["Shanraq-Review"] = "true";
     if (request.idempotencyKey !== undefined) headers["Idempotency-Key"] = request.idempotencyKey;

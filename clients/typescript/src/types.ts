@@ -9,6 +9,7 @@ export type Account = Schemas["StoredAccount"];
 export type Balance = Schemas["Balance"];
 export type Booking = Schemas["Booking"];
 export type LedgerEvent = Schemas["Event"];
+export type Party = Schemas["Party"];
 export type Payment = Schemas["Payment"];
 export type Preview = Schemas["Preview"];
 export type Posting = Schemas["Posting"];
@@ -18,6 +19,9 @@ export type Webhook = Schemas["StoredWebhook"];
 export type Transfer = Schemas["StoredTransfer"];
 
 export type NewAccount = Schemas["NewAccount"];
+/** The default `kind` is `customer`, whose account cannot be overdrawn beyond its limit. */
+export type AccountOpening = Required<Pick<NewAccount, "name" | "currency">> &
+  Pick<NewAccount, "id" | "kind" | "account_number" | "customer" | "overdraft_limit" | "metadata">;
 /** A posting that may have an `account_number` in place of the id, and a `currency` in place of the ledger. */
 export type PostingInput = Schemas["PostingInput"];
 export type TransactionInput = Schemas["CreateTransaction"];

@@ -10,10 +10,12 @@ import (
 func main() {
 	ctx := context.Background()
 	client := shanraq.Must(shanraq.New(shanraq.Options{}))
-	bank := shanraq.Must(client.CreateAccount(ctx, shanraq.NewAccount{Ledger: 978, Code: 10}))
-	anna := shanraq.Must(client.CreateAccount(ctx, shanraq.NewAccount{Ledger: 978, Code: 20}))
+	cash := shanraq.Must(client.OpenAccount(ctx, "Cash", "EUR", shanraq.AccountParts{Kind: shanraq.NewAccountKindAsset}))
+	anna := shanraq.Must(client.OpenAccount(ctx, "Anna Berg", "EUR", shanraq.AccountParts{}))
 	shanraq.Must(client.Transfer(ctx, shanraq.NewTransfer{
-		DebitAccountID: bank, CreditAccountID: anna, Amount: shanraq.U128(1250), Ledger: 978, Code: 1,
+		DebitAccountID: cash, CreditAccountID: anna, Amount: shanraq.U128(1250), Remittance: "Deposit",
 	}))
 	fmt.Println(shanraq.Must(client.Balance(ctx, anna)).Balance) // 1250
+	statement := shanraq.Must(client.Statement(ctx, anna, shanraq.QueryStatement{}))
+	fmt.Println(statement.Entries[0].Remittance, statement.ClosingBalance) // Deposit 12.50
 }

@@ -10,13 +10,13 @@ import (
 func main() {
 	ctx := context.Background()
 	client := shanraq.Must(shanraq.New(shanraq.Options{}))
-	card := shanraq.Must(client.CreateAccount(ctx, shanraq.NewAccount{Ledger: 978, Code: 20}))
-	shop := shanraq.Must(client.CreateAccount(ctx, shanraq.NewAccount{Ledger: 978, Code: 20}))
+	card := shanraq.Must(client.OpenAccount(ctx, "Anna Berg", "EUR", shanraq.AccountParts{OverdraftLimit: shanraq.U128(5000)}))
+	shop := shanraq.Must(client.OpenAccount(ctx, "Alder Supplies", "EUR", shanraq.AccountParts{}))
 
 	hold := shanraq.Must(client.Hold(ctx, shanraq.NewTransfer{
-		DebitAccountID: card, CreditAccountID: shop, Amount: shanraq.U128(1250), Ledger: 978, Code: 2, Timeout: 86400,
+		DebitAccountID: card, CreditAccountID: shop, Amount: shanraq.U128(1250), Timeout: 86400,
 	}))
 	capture := shanraq.Must(client.Capture(ctx, shanraq.NewCapture{PendingID: hold, Amount: new(shanraq.U128(900))}))
-	shanraq.Must(client.Refund(ctx, capture, shanraq.CreateRefund{Amount: shanraq.U128(400)}))
+	shanraq.Must(client.Refund(ctx, capture, shanraq.CreateRefund{Amount: shanraq.U128(400), Remittance: "Returned lamp"}))
 	fmt.Println(shanraq.Must(client.Balance(ctx, shop)).Balance) // 500
 }

@@ -12,15 +12,13 @@ import (
 func main() {
 	ctx := context.Background()
 	client := shanraq.Must(shanraq.New(shanraq.Options{}))
-	shop := shanraq.Must(client.CreateAccount(ctx, shanraq.NewAccount{Ledger: 978, Code: 20}))
-	anna := shanraq.Must(client.CreateAccount(ctx, shanraq.NewAccount{
-		Ledger: 978, Code: 20, Flags: []shanraq.AccountFlag{shanraq.AccountFlagDebitsMustNotExceedCredits},
-	}))
+	shop := shanraq.Must(client.OpenAccount(ctx, "Alder Supplies", "EUR", shanraq.AccountParts{}))
+	anna := shanraq.Must(client.OpenAccount(ctx, "Anna Berg", "EUR", shanraq.AccountParts{}))
 
 	// Store the id with the order before the first attempt, so that a retry after a crash can use it.
 	id := shanraq.Must(client.NewIDBeside(ctx, anna))
 	_, err := client.Transfer(ctx, shanraq.NewTransfer{
-		ID: id, DebitAccountID: anna, CreditAccountID: shop, Amount: shanraq.U128(500), Ledger: 978, Code: 1,
+		ID: id, DebitAccountID: anna, CreditAccountID: shop, Amount: shanraq.U128(500),
 	})
 	if err == nil {
 		fmt.Println("paid")

@@ -11,7 +11,7 @@ import (
 func main() {
 	ctx := context.Background()
 	client := shanraq.Must(shanraq.New(shanraq.Options{}))
-	for transfer, err := range client.Transfers(ctx, shanraq.QueryTransfers{Ledger: 978, Order: shanraq.OrderOldestFirst}) {
+	for transfer, err := range client.Transfers(ctx, shanraq.QueryTransfers{Order: shanraq.OrderOldestFirst}) {
 		if err != nil {
 			log.Fatal(err)
 		}

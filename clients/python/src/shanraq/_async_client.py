@@ -153,6 +153,8 @@ class AsyncClient:
 
         A second call opens another account, unless it has the same `id` or key. After `Unknown`, repeat the
         call with its key, or else with the id in `error.ids`. `create_account` takes every other field.
+
+        A part that needs approval raises `Invalid`, or `Waiting` after `with_review`.
         """
         account = NewAccount(
             id=id,

@@ -129,4 +129,19 @@ def _first_difference(item: Item, record: Record, stored: Mapping[int, Record]) 
             return field
     is_same_metadata = stored_metadata(decode(encode(item))) == (record.metadata or {})
     is_same_metadata &= getattr(item, "reference", None) in (None, getattr(record, "reference", None))
-    return None if is_same_metadata or record.metadata_withheld else "metadata"
+    if not is_same_metadata and not record.metadata_withheld:
+        return "metadata"
+    if isinstance(item, NewAccount) and isinstance(record, StoredAccount):
+        return _different_part(item, record)
+    return None
+
+
+def _different_part(item: NewAccount, record: StoredAccount) -> str | None:
+    """An omitted part is not compared, and neither is a text that the node does not show."""
+    # A node trims names, and stores an IBAN in capitals without spaces.
+    if item.name and record.name and item.name.strip() != record.name:
+        return "name"
+    numbers = {"".join(it.split()).upper() for it in (item.account_number, record.account_number) if it}
+    if len(numbers) > 1:
+        return "account_number"
+    return None if item.overdraft_limit in (None, 0, record.overdraft_limit) else "overdraft_limit"

@@ -164,7 +164,9 @@ class Transport(ProcessLocal):
         # A proposal for a shared batch could later book transfers that were reported as not done.
         if not request.path.startswith("/v1/webhooks"):
             # A review by itself covers only payments.
-            proposes = request.review and request.path.endswith("/overdraft")
+            proposes = request.review and (
+                request.path == "/v1/accounts" or request.path.endswith("/overdraft")
+            )
             headers["Shanraq-Propose"] = "true" if proposes else "false"
         is_reusable = False
         try:

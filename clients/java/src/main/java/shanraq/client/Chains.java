@@ -7,6 +7,7 @@ import java.math.BigInteger;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Function;
@@ -169,8 +170,28 @@ final class Chains {
       return "metadata";
     }
     return canonical(request.get("metadata")).equals(canonical(record.get("metadata")))
-        ? null
+        ? differentPart(request, record)
         : "metadata";
+  }
+
+  /** An omitted part is not compared, and neither is a text that the node does not show. */
+  private static String differentPart(JsonNode request, JsonNode record) {
+    for (var part : List.of("name", "account_number")) {
+      if (request.has(part)
+          && record.has(part)
+          && !normalText(request, part).equals(normalText(record, part))) {
+        return part;
+      }
+    }
+    var limit = Json.number(request, "overdraft_limit");
+    boolean isSame = limit.signum() == 0 || limit.equals(Json.number(record, "overdraft_limit"));
+    return isSame ? null : "overdraft_limit";
+  }
+
+  /** A node trims names, and stores an IBAN in capitals without spaces. */
+  private static String normalText(JsonNode account, String part) {
+    var text = account.get(part).asText().strip();
+    return part.equals("name") ? text : text.replace(" ", "").toUpperCase(Locale.ROOT);
   }
 
   /** A post or void inherits from its hold, and a balancing transfer may move less. */

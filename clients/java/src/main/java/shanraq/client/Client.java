@@ -129,6 +129,21 @@ public final class Client {
     return ids.beside(checked(sibling), deadline());
   }
 
+  /** Opens a customer's account, which cannot be overdrawn, and returns its id. */
+  public BigInteger openAccount(String name, String currency) {
+    return openAccount(name, currency, new NewAccount());
+  }
+
+  /**
+   * Opens an account with further parts, such as a kind or a number, and returns its id. A second
+   * call opens another account, unless it has the same id or key. A part that needs approval throws
+   * {@link InvalidException}, or {@link WaitingException} after {@link #withReview}.
+   */
+  public BigInteger openAccount(String name, String currency, NewAccount parts) {
+    var account = Json.parse(Json.bytes(parts), NewAccount.class).name(name).currency(currency);
+    return createAccount(account.kind(Objects.requireNonNullElse(parts.kind(), "customer"))).id();
+  }
+
   /** Creates an account unless the same one exists, or throws {@link RefusedException}. */
   public AccountResult createAccount(NewAccount account) {
     var result = createAccounts(List.of(account)).getFirst();
@@ -366,6 +381,12 @@ public final class Client {
   public Balance balance(BigInteger accountId) {
     var path = "/v1/accounts/" + checked(accountId) + "/balance";
     return read(Request.get(path, Balance.class, it -> it.balance() != null));
+  }
+
+  /** Returns an account's entries and balances for a period. */
+  public Statement statement(BigInteger accountId, StatementQuery query) {
+    var path = "/v1/accounts/" + checked(accountId) + "/statement" + query.encode();
+    return read(Request.get(path, Statement.class, it -> it.entries() != null));
   }
 
   /** Returns a transfer, or throws {@link InvalidException} with the status 404. */

@@ -16,6 +16,7 @@ import com.fasterxml.jackson.databind.util.RawValue;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.math.BigInteger;
+import java.time.OffsetDateTime;
 import java.util.List;
 import java.util.stream.Stream;
 import java.util.stream.StreamSupport;
@@ -32,6 +33,7 @@ final class Json {
                       StreamReadConstraints.builder().maxNumberLength(METADATA_BYTES_MAX).build())
                   .build())
           .addModule(new SimpleModule().addDeserializer(Number.class, exactNumbers()))
+          .addModule(new SimpleModule("times").addDeserializer(OffsetDateTime.class, times()))
           .enable(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
           .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
           .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES)
@@ -86,6 +88,16 @@ final class Json {
 
   static boolean hasFlag(JsonNode record, String flag) {
     return elements(record.path("flags")).anyMatch(name -> name.asText().equals(flag));
+  }
+
+  private static JsonDeserializer<OffsetDateTime> times() {
+    return new JsonDeserializer<>() {
+      @Override
+      public OffsetDateTime deserialize(JsonParser parser, DeserializationContext context)
+          throws IOException {
+        return OffsetDateTime.parse(parser.getText());
+      }
+    };
   }
 
   @SuppressWarnings("unchecked") // Jackson calls it only for values whose declared type is Object.

@@ -114,7 +114,9 @@ final class Transport {
     // A proposal for a shared batch could later book transfers that were reported as not done.
     if (!request.path().startsWith("/v1/webhooks")) {
       // A review by itself covers only payments.
-      boolean proposes = request.review() && request.path().endsWith("/overdraft");
+      boolean changesAccount =
+          request.path().equals("/v1/accounts") || request.path().endsWith("/overdraft");
+      boolean proposes = request.review() && changesAccount;
       builder.header("Shanraq-Propose", String.valueOf(proposes));
     }
     if (request.review()) {

@@ -8,7 +8,6 @@ SKIPPED = {
         "an_account_opens_once_with_all_its_parts": "a gRPC account has no parts",
         "an_opening_waits_for_approval_only_after_an_opt_in": "a gRPC account has no parts",
         "an_amount_out_of_range_is_never_sent": "a gRPC message cannot hold such an amount",
-        "every_kind_of_payment_states_its_details": "the client has no details",
         "batches_stay_within_the_size_limit": "a shared gRPC request has no metadata, so it is below 2 MiB",
     },
 }
@@ -20,6 +19,7 @@ OVER_REST = {
     "an_unknown_result_code_is_a_readable_refusal",
     "an_unreachable_shard_fails_only_the_transfers_that_need_it",
     "batches_shrink_to_the_limit_of_a_proxy",
+    "every_kind_of_payment_states_its_details",
     "requests_carry_their_timeout",
     "the_retry_after_header_is_honoured",
     "unknown_fields_and_flags_are_tolerated",

@@ -36,6 +36,7 @@ pub(crate) struct Connections {
     all: Vec<Connection>,
     current: AtomicUsize,
     pub rest_turns: Semaphore,
+    pub transaction_turns: Semaphore,
     pub token: TokenSource,
     has_key_file: bool,
     /// The last placement that was read, however old.
@@ -85,6 +86,7 @@ impl Connections {
             all,
             current: AtomicUsize::new(0),
             rest_turns: Semaphore::new(REST_REQUESTS_MAX),
+            transaction_turns: Semaphore::new(options.requests.clamp(1, Semaphore::MAX_PERMITS)),
             token,
             has_key_file: key_file.is_some(),
             placement: watch::Sender::new(Placement::default()),

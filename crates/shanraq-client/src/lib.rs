@@ -31,7 +31,7 @@
 //!
 //! - Options and the default timeout: this file. Addresses and keep-alive: `connections.rs`.
 //! - Batching, retries and backoff: `driver.rs`. Unknown outcomes: `driver/failures.rs`. Errors: `error.rs`.
-//! - Reads: `reads.rs`. The change feed: `feed.rs`. Scheduled transfers: `schedule.rs`.
+//! - Reads: `reads.rs`. The change feed: `feed.rs`. Scheduled transfers: `schedule.rs`. Transactions: `transactions.rs`.
 //! - Retries over REST: `rest.rs`. Payments and refunds: `money.rs`. Captures: `money/holds.rs`.
 
 #![deny(missing_docs)]
@@ -50,6 +50,7 @@ mod schedule;
 mod shards;
 mod splitting;
 mod trace;
+mod transactions;
 pub mod webhooks;
 mod work;
 
@@ -68,10 +69,7 @@ pub use wire::Placement;
 pub use connect::{Secret, SecretError, Tls, tls};
 
 use connections::Connections;
-use ledger::{
-    Account, AccountReply, DescribeLedgerResult, LedgerDescription, Posting, TransactionHead,
-    TransactionOutcome, Transfer, TransferReply,
-};
+use ledger::{Account, AccountReply, DescribeLedgerResult, LedgerDescription, Transfer, TransferReply};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -87,7 +85,7 @@ pub struct Options {
     /// request is a batch that can carry the events of several calls. A value of 1 gives the largest batches;
     /// higher values hide network latency.
     pub shared_requests: usize,
-    /// The maximum total number of requests in flight.
+    /// The maximum number of requests in flight on the Submit stream. As many transactions may be in flight beside them.
     pub requests: usize,
     /// The trusted CAs and client certificate for `https://` endpoints. Default: the system's CAs and no
     /// client certificate.
@@ -312,52 +310,6 @@ impl Client {
             })
             .map_err(|_| Error::NotDone(RUNTIME_STOPPED_MESSAGE.to_owned()))?;
         response.await.unwrap_or(Err(Error::Unknown))
-    }
-
-    /// Moves money between any number of accounts atomically. A different transaction with the same id is
-    /// rejected.
-    ///
-    /// # Errors
-    /// [`Error::Invalid`] if the postings do not form a valid transaction or the id is 0 or 2^128 − 1;
-    /// otherwise as [`Client::submit_transfers`].
-    pub async fn transaction(
-        &self,
-        head: &TransactionHead,
-        postings: &[Posting],
-    ) -> Result<TransactionOutcome, Error> {
-        self.transaction_with_metadata(head, postings, None).await
-    }
-
-    /// [`Client::transaction`] with metadata (a JSON object), which is stored with the first transfer.
-    ///
-    /// # Errors
-    /// As [`Client::transaction`].
-    pub async fn transaction_with_metadata(
-        &self,
-        head: &TransactionHead,
-        postings: &[Posting],
-        metadata: Option<String>,
-    ) -> Result<TransactionOutcome, Error> {
-        let placement = match Placement::may_have_prefix(head.id) {
-            true => self.placement().await?,
-            false => Placement::default(),
-        };
-        let transfers = ledger::split(head, postings, |id, index| placement.leg_id(id, index))
-            .map_err(|error| Error::Invalid(error.to_string()))?;
-        let metadata: Vec<(usize, String)> = metadata.map(|json| (0, json)).into_iter().collect();
-        let deadline = self.deadline();
-        let mut replies = self
-            .submit_transfers_with_metadata(transfers.clone(), metadata.clone())
-            .await?;
-        if replay::has_replayed_chain(&transfers, &replies) {
-            let grpc = self.connections.current().grpc.clone();
-            let resolved = replay::resolve_replayed_chains(grpc, &transfers, &metadata, replies);
-            replies = tokio::time::timeout_at(deadline.into(), resolved)
-                .await
-                .unwrap_or(Err(Error::Unknown))?;
-        }
-        let results: Vec<_> = replies.iter().map(|reply| reply.result).collect();
-        Ok(ledger::committed(&results))
     }
 
     /// Sets a ledger's name, currency and scale.

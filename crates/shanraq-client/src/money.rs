@@ -1,12 +1,14 @@
-//! Payments over REST: references, idempotency keys, previews, held transactions, refunds, reversals and overdrafts.
+//! Payments over REST: details, references, idempotency keys, previews, held transactions, refunds, reversals and overdrafts.
 //!
 //! Each call is a request of its own, and is retried with the same id. A write returns `Ok` only if the ledger accepted
 //! it, now or earlier. [`RequestError`] tells a refusal from a conflict and from an unknown outcome.
 
+mod details;
 mod holds;
 mod requests;
 mod responses;
 
+pub use details::{Party, PaymentDetails};
 pub use holds::{Adjustment, Held, Remainder};
 pub use requests::{
     AccountKey, Details, FollowUp, LegAmount, NamedPosting, NamedTransaction, NewTransaction, Portion,

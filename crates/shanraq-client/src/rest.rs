@@ -12,8 +12,9 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 use tonic::codegen::{Body, http};
 
-const BACKOFF_INITIAL: Duration = Duration::from_millis(20);
-const BACKOFF_MAX: Duration = Duration::from_secs(1);
+pub(crate) const BACKOFF_INITIAL: Duration = Duration::from_millis(20);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(1);
+pub(crate) const PROPOSE: &str = "shanraq-propose";
 /// The longest `Request-Timeout` that a node accepts by default.
 const REQUEST_TIMEOUT_MAX_MS: u128 = 300_000;
 const KEY_REUSED: &str = "API-0015";
@@ -319,8 +320,9 @@ impl Client {
         // A proposal could later book a payment that was reported as not done.
         if !request.path.starts_with("/v1/webhooks") {
             // A review by itself covers only payments.
-            let proposes = self.wants_review && request.path.ends_with("/overdraft");
-            builder = builder.header("shanraq-propose", proposes.to_string());
+            let changes_account = request.path == "/v1/accounts" || request.path.ends_with("/overdraft");
+            let proposes = self.wants_review && changes_account;
+            builder = builder.header(PROPOSE, proposes.to_string());
         }
         if self.wants_review {
             builder = builder.header(wire::REVIEW, "true");
@@ -414,7 +416,7 @@ fn decode<T: DeserializeOwned>(response: http::Response<Vec<u8>>) -> Result<T, F
 }
 
 /// Adds up to 50%, so that clients do not all retry at once.
-fn with_jitter(delay: Duration) -> Duration {
+pub(crate) fn with_jitter(delay: Duration) -> Duration {
     let permille = RandomState::new().hash_one(delay) % 500;
     delay + delay * permille as u32 / 1_000
 }

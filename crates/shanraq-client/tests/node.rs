@@ -498,6 +498,9 @@ async fn a_transaction_is_committed_once() {
     let submit = || async { fixture.client.transaction(&transaction_head(5), &postings).await };
     assert_eq!(submit().await.unwrap(), TransactionOutcome::Committed);
     assert_eq!(submit().await.unwrap(), TransactionOutcome::AlreadyCommitted);
+    let legs = fixture.client.transaction_legs(5).await.unwrap();
+    let marks: Vec<_> = legs.iter().map(|leg| leg.transaction_id).collect();
+    assert_eq!(marks, [Some(5); 2]);
     let unbalanced = fixture
         .client
         .transaction(&transaction_head(5), &postings[..2])

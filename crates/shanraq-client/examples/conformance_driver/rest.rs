@@ -17,6 +17,7 @@ pub fn is_needed(fields: &Value) -> bool {
 
 pub fn details(fields: &Value) -> Details {
     Details {
+        payment: serde_json::from_value(fields.clone()).expect("the details are well formed"),
         reference: fields["reference"].as_str().map(str::to_owned),
         metadata: fields.get("metadata").cloned(),
         idempotency_key: fields["idempotency_key"].as_str().map(str::to_owned),
@@ -183,6 +184,7 @@ async fn manage_webhook(client: &Client, url: &str) -> Result<Value, RequestErro
 
 async fn follow_up(client: &Client, request: &Value) -> Result<Booking, RequestError> {
     let own = FollowUp {
+        payment: details(request).payment,
         idempotency_key: details(request).idempotency_key,
         ..FollowUp::new(number(&request["id"]))
     };

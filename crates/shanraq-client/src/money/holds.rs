@@ -68,7 +68,7 @@ impl Client {
         self.request(&void.to_request(path, json!({}))).await
     }
 
-    /// Increases or extends what is held. The follow-up must have no metadata.
+    /// Increases or extends what is held. The follow-up must have no metadata or details.
     pub async fn adjust(
         &self,
         held: Held,

@@ -1,5 +1,6 @@
 //! The arguments of the money calls, and their JSON form.
 
+use super::PaymentDetails;
 use crate::rest::without_nulls;
 use crate::{Request, RequestError};
 use ledger::{AccountId, Amount, Posting, Side, TransactionHead, Transfer, TransferFlags, TransferId};
@@ -8,6 +9,8 @@ use serde_json::{Value, json};
 /// What a new payment can have beside its amounts.
 #[derive(Clone, Debug, Default)]
 pub struct Details {
+    /// Its parties and texts.
+    pub payment: PaymentDetails,
     /// Searchable text of 1 to 140 characters, such as an order number. Captures and refunds inherit it.
     pub reference: Option<String>,
     /// A JSON object of at most 4 KiB.
@@ -25,7 +28,7 @@ pub struct NewTransaction {
     pub postings: Vec<Posting>,
     /// Holds the amounts for this many seconds, or with 0 until they are captured or voided. `None` books them.
     pub hold_timeout_s: Option<u32>,
-    /// Its reference, metadata and idempotency key.
+    /// Its parties, reference, metadata and idempotency key.
     pub details: Details,
 }
 
@@ -38,7 +41,7 @@ pub struct NamedTransaction {
     pub postings: Vec<NamedPosting>,
     /// See [`NewTransaction::hold_timeout_s`].
     pub hold_timeout_s: Option<u32>,
-    /// Its reference, metadata and idempotency key.
+    /// Its parties, reference, metadata and idempotency key.
     pub details: Details,
 }
 
@@ -79,6 +82,8 @@ impl AccountKey {
 pub struct FollowUp {
     /// Its own id. A repeat with the same id books nothing more. With an idempotency key, 0 lets the node derive it.
     pub id: u128,
+    /// The parties and texts that it does not inherit.
+    pub payment: PaymentDetails,
     /// A JSON object of at most 4 KiB.
     pub metadata: Option<Value>,
     /// See [`Details::idempotency_key`].
@@ -120,11 +125,12 @@ impl Portion {
 }
 
 impl FollowUp {
-    /// A follow-up without metadata or an idempotency key.
+    /// A follow-up without details, metadata or an idempotency key.
     #[must_use]
     pub fn new(id: u128) -> Self {
         Self {
             id,
+            payment: PaymentDetails::default(),
             metadata: None,
             idempotency_key: None,
         }
@@ -133,7 +139,7 @@ impl FollowUp {
     pub(super) fn to_request(&self, path: String, mut fields: Value) -> Request {
         fields["id"] = json!(unless_zero(self.id));
         fields["metadata"] = json!(self.metadata);
-        let mut request = Request::post(path, fields).idempotent();
+        let mut request = Request::post(path, self.payment.add_to(fields)).idempotent();
         request.idempotency_key.clone_from(&self.idempotency_key);
         request
     }
@@ -179,7 +185,7 @@ fn transaction_json(
         "metadata": details.metadata,
     });
     fields["postings"] = Value::Array(postings);
-    fields
+    details.payment.add_to(fields)
 }
 
 fn posting_json(account: &AccountKey, side: Side, amount: Amount) -> Value {
@@ -217,7 +223,7 @@ pub(super) fn transfer_json(transfer: &Transfer, details: &Details) -> Result<Va
         true => "not_before",
         false => "timestamp",
     };
-    Ok(without_nulls(json!({
+    let fields = without_nulls(json!({
         "id": unless_zero(transfer.id.0),
         "debit_account_id": transfer.debit_account_id.to_string(),
         "credit_account_id": transfer.credit_account_id.to_string(),
@@ -233,7 +239,8 @@ pub(super) fn transfer_json(transfer: &Transfer, details: &Details) -> Result<Va
         "user_data_32": transfer.user_data_32,
         "reference": details.reference,
         "metadata": details.metadata,
-    })))
+    }));
+    Ok(details.payment.add_to(fields))
 }
 
 fn unless_zero(number: u128) -> Option<String> {

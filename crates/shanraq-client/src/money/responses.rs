@@ -1,5 +1,6 @@
 //! The results of the money calls. Names of states are text, because later versions may add some.
 
+use super::PaymentDetails;
 use crate::RequestError;
 use ledger::{AccountId, Amount, CreateTransferResult, LedgerId, TimestampNs, TransferId};
 use serde::de::Error;
@@ -165,6 +166,9 @@ pub struct StoredTransfer {
     pub transaction_id: Option<u128>,
     /// Its own or its inherited reference.
     pub reference: Option<String>,
+    /// Its own or its inherited parties and texts. A party that the payment does not state is the account's holder.
+    #[serde(flatten)]
+    pub payment: PaymentDetails,
     /// The other fields of the API's `StoredTransfer`, such as `ledger`, `metadata`, `hold` and `refunds`.
     #[serde(flatten)]
     pub other: Map<String, Value>,

@@ -6,7 +6,7 @@ use ledger::{
     AccountId, Amount, Code, CreateTransferResult, LedgerId, Posting, Side, TransactionHead, TransferFlags,
     TransferId,
 };
-use shanraq_client::money::{Details, FollowUp, LegAmount, NewTransaction};
+use shanraq_client::money::{Details, FollowUp, LegAmount, NewTransaction, Party, PaymentDetails};
 use shanraq_client::{Client, RequestError};
 use tokio::net::{TcpListener, TcpSocket};
 
@@ -32,6 +32,14 @@ async fn a_held_order_is_captured_refunded_and_found_by_its_reference() {
         ],
         hold_timeout_s: Some(0),
         details: Details {
+            payment: PaymentDetails {
+                creditor: Some(Party {
+                    name: Some("Alder Supplies".to_owned()),
+                    ..Party::default()
+                }),
+                remittance: Some("Two lamps".to_owned()),
+                ..PaymentDetails::default()
+            },
             reference: Some("order 7".to_owned()),
             metadata: None,
             idempotency_key: Some("checkout-7".to_owned()),
@@ -74,6 +82,7 @@ async fn a_held_order_is_captured_refunded_and_found_by_its_reference() {
         .unwrap();
     let found = client.payments_with_reference("order 7", None).await.unwrap();
     assert_eq!(found.items[0].state, "refunded");
+    assert_eq!(found.items[0].legs[0].payment, order.details.payment);
 }
 
 #[tokio::test(flavor = "multi_thread")]

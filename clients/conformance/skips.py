@@ -3,18 +3,23 @@
 SKIPPED = {
     "rust": {
         "a_hit_waits_for_review_only_after_an_opt_in": "the client has no option for reviews",
+        "a_repeated_chain_of_openings_is_done_unless_a_part_differs": "a gRPC account has no parts",
+        "a_statement_has_exact_amounts_and_takes_days_or_times": "the client has no method for statements",
+        "an_account_opens_once_with_all_its_parts": "a gRPC account has no parts",
+        "an_opening_waits_for_approval_only_after_an_opt_in": "a gRPC account has no parts",
         "an_amount_out_of_range_is_never_sent": "a gRPC message cannot hold such an amount",
         "batches_stay_within_the_size_limit": "a shared gRPC request has no metadata, so it is below 2 MiB",
     },
 }
 
-# These cases read or rewrite JSON and HTTP headers, so a gRPC library runs them with its REST methods.
+# These cases need details, JSON or HTTP headers, so a gRPC library runs them with its REST methods.
 OVER_REST = {
     "a_transfer_that_needs_approval_does_not_fail_its_batch",
     "a_transfer_that_the_node_names_as_forbidden_is_not_sent_again",
     "an_unknown_result_code_is_a_readable_refusal",
     "an_unreachable_shard_fails_only_the_transfers_that_need_it",
     "batches_shrink_to_the_limit_of_a_proxy",
+    "every_kind_of_payment_states_its_details",
     "requests_carry_their_timeout",
     "the_retry_after_header_is_honoured",
     "unknown_fields_and_flags_are_tolerated",

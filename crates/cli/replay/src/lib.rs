@@ -293,7 +293,15 @@ impl Sender<'_> {
                     .count_result("label of account", &account.to_string(), &reason);
                 continue;
             }
-            self.rest.put(&format!("/v1/accounts/{account}/label"), label)?;
+            let fields = label.as_object().cloned().unwrap_or_default().into_iter();
+            let (names, details): (serde_json::Map<_, _>, serde_json::Map<_, _>) =
+                fields.partition(|(key, _)| key == "name" || key == "aliases");
+            self.rest
+                .put(&format!("/v1/accounts/{account}/label"), &names.into())?;
+            if !details.is_empty() {
+                self.rest
+                    .post(&format!("/v1/accounts/{account}/corrections"), &details.into())?;
+            }
             self.replay.report.applied += 1;
         }
         self.replay.refund(&self.books, &request.refunds)?;

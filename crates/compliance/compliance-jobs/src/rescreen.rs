@@ -193,7 +193,7 @@ impl Service {
             });
             let flagged;
             (flagged, items) = search.await?;
-            let findings = screener.findings(&self.node, String::new(), flagged, 0);
+            let findings = screener.findings(&self.node, String::new(), flagged, 0, None);
             for findings in findings.await?.chunks(FINDINGS_PER_COMMAND) {
                 self.submit(ComplianceAction::Record(findings.to_vec()), Vec::new())
                     .await?;

@@ -21,6 +21,8 @@ pub struct Preconditions {
     pub missing_accounts: Vec<AccountId>,
     /// These accounts must not be frozen.
     pub unfrozen_accounts: Vec<AccountId>,
+    /// The label of each account must have been written at that time, or be absent.
+    pub label_times: Vec<(AccountId, Option<ledger::TimestampNs>)>,
     /// These transfer ids must be unused.
     pub unused_transfers: Vec<TransferId>,
     /// If set, a request that needs approval becomes a proposal instead of only being refused.
@@ -93,7 +95,17 @@ impl Preconditions {
             || self.account_parts.is_some()
             || !self.missing_accounts.is_empty()
             || !self.unfrozen_accounts.is_empty()
+            || !self.label_times.is_empty()
             || !self.unused_transfers.is_empty()
+    }
+
+    /// Whether [`Self::label_times`] holds.
+    #[must_use]
+    pub fn has_current_labels(&self, records: &records::Records) -> bool {
+        self.label_times.iter().all(|(id, written_at)| {
+            let label = records.document(records::Collection::AccountLabels, id.0);
+            label.map(|it| it.timestamp) == *written_at
+        })
     }
 
     /// Whether shard 0 is to store the request as a review, instead of any shard applying it.
@@ -119,6 +131,7 @@ impl Preconditions {
         }
         let revision = state.access().revision();
         Ok(self.access_revision.is_some_and(|expected| expected != revision)
+            || !self.has_current_labels(state.records())
             || self
                 .missing_accounts
                 .iter()

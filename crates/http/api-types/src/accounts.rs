@@ -2,7 +2,8 @@
 
 use crate::values::names;
 use crate::values::{
-    AccountName, Alias, Decimal, Id, List, Metadata, MinorUnits, ShortText, SignedDecimal, Uint64,
+    AccountName, Alias, Decimal, HolderAddress, Id, List, Metadata, MinorUnits, ShortText, SignedDecimal,
+    Uint64,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -68,6 +69,28 @@ pub struct AccountDescription {
 pub struct AccountsDescribed {
     /// The number of accounts.
     pub described: u32,
+}
+
+/// The right details of a holder. At least one is required, and an omitted one is kept. All are stored encrypted.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CorrectHolder {
+    /// Replaces the name of each account. At most 140 characters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<AccountName>,
+    /// The postal address on one line, ending in the country. At most 280 characters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<HolderAddress>,
+    /// As `YYYY-MM-DD`. While approval is on, changing it needs approval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub date_of_birth: Option<ShortText>,
+}
+
+/// The correction was stored.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct HolderCorrected {
+    /// The accounts that have it.
+    pub account_ids: Vec<Decimal>,
 }
 
 /// What to search for. It is sent in a body, so that customers' names stay out of access logs.
@@ -160,6 +183,12 @@ pub struct StoredAccount {
     /// Further search terms, if it has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
+    /// The holder's address, if it was corrected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+    /// The holder's date of birth, if it was corrected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub date_of_birth: Option<String>,
     /// The number that it was given, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub account_number: Option<String>,

@@ -20,7 +20,7 @@ pub struct NameHistory {
     pub next_offset: Option<u32>,
 }
 
-/// An account's name and aliases during some time.
+/// An account's name, aliases and corrected details during some time.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NameVersion {
     /// The account.
@@ -29,6 +29,12 @@ pub struct NameVersion {
     pub name: String,
     /// Its further search terms.
     pub aliases: Vec<String>,
+    /// The holder's address, if it was corrected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+    /// The holder's date of birth, if it was corrected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub date_of_birth: Option<String>,
     /// When it was set, in nanoseconds since 1970.
     pub since: Uint64,
     /// When it was replaced. Absent for the current one.

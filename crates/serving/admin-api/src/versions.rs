@@ -59,6 +59,8 @@ pub(crate) fn name_version(
         account_id: Decimal(id.0),
         name: version.value.name,
         aliases: version.value.aliases,
+        address: version.value.address,
+        date_of_birth: version.value.date_of_birth,
         since: Uint64(version.since.0),
         until: version.replaced.map(|(at, _)| Uint64(at.0)),
         replaced_by,

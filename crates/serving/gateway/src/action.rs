@@ -158,6 +158,8 @@ impl Action {
             "adjustTransaction" => &["adjustTransfer"],
             "describeAccount" => &["describeAccounts"],
             "describeAccounts" => &["describeAccount"],
+            "correctAccount" => &["correctCustomer", "describeAccount", "describeAccounts"],
+            "correctCustomer" => &["correctAccount", "describeAccount", "describeAccounts"],
             "getPayment" | "queryPayments" => &["getTransfer", "getTransaction"],
             "issueStatement" => &["getStatement"],
             "freezeCustomer" => &["freezeAccount"],

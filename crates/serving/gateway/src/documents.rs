@@ -3,7 +3,7 @@
 use crate::controls::rules_activation::unexpected_reply;
 use crate::{AuthError, Enforcer, Request};
 use ledger::EncryptedMetadata;
-use node::{Node, Preconditions, ReadError, Reply, RequestBody};
+use node::{Node, ReadError, Reply, RequestBody};
 use records::{Collection, PutDocument};
 
 /// The plaintext of a document's value or attachment.
@@ -30,18 +30,8 @@ impl Enforcer {
         request: Request<'_>,
         documents: Vec<PutDocument>,
     ) -> Result<(), AuthError> {
-        self.put_documents_if(request, documents, Preconditions::default())
-            .await
-    }
-
-    pub(crate) async fn put_documents_if(
-        &self,
-        request: Request<'_>,
-        documents: Vec<PutDocument>,
-        conditions: Preconditions,
-    ) -> Result<(), AuthError> {
         match self
-            .submit_screened_if(request, RequestBody::PutDocuments(documents), conditions)
+            .submit_screened(request, RequestBody::PutDocuments(documents))
             .await?
         {
             Reply::DocumentsWritten => Ok(()),

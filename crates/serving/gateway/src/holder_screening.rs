@@ -1,9 +1,12 @@
-//! Refuses the transfers of a newly listed holder while a rescreen is due. The rescreen opens the case and freezes the account.
+//! Screens the holders of existing accounts: when they are corrected, and when they pay while a rescreen is due. The latter only
+//! refuses the transfers of a newly listed holder. The rescreen opens the case and freezes the account.
 
-use crate::{AuthError, Enforcer};
+use crate::name_screening::sender_of;
+use crate::{AuthError, Enforcer, Request};
 use controls_state::compliance::Finding;
 use ledger::{Transfer, TransferFlags};
 use node::{Screened, SubmitError, TransferRecord};
+use records::PutDocument;
 use std::time::Instant;
 
 fn accounts_of(transfer: &Transfer) -> [u128; 2] {
@@ -11,6 +14,22 @@ fn accounts_of(transfer: &Transfer) -> [u128; 2] {
 }
 
 impl Enforcer {
+    /// Screens new labels together with all that their accounts have stored. `born` is the corrected date of birth, if any.
+    pub(crate) async fn screen_correction(
+        &self,
+        request: Request<'_>,
+        labels: &[PutDocument],
+        born: Option<&str>,
+    ) -> Result<Option<Screened>, AuthError> {
+        if !self.node.is_screening_on() {
+            return Ok(None);
+        }
+        let screened = self
+            .compliance
+            .screen_correction(labels, born, sender_of(request), request.deadline);
+        self.await_read(request.deadline, screened).await
+    }
+
     /// Adds the refusals of newly listed holders to the result of screening the transfers' own text, if they have any.
     pub(crate) async fn with_holders(
         &self,

@@ -43,6 +43,12 @@ pub(crate) fn payment_subjects(transfers: &Events<Transfer>, texts: &[StatedText
     subjects.collect()
 }
 
+/// Who sent a request, as a case names them.
+pub(crate) fn sender_of(request: Request<'_>) -> String {
+    let user = request.caller.actor();
+    user.map_or("an anonymous client", |it| &it.name).to_owned()
+}
+
 pub(crate) fn holder(account: u128, metadata: &ledger::EncryptedMetadata) -> Subject {
     Subject {
         target: Target::Holder(account),
@@ -199,13 +205,9 @@ impl Enforcer {
         if subjects.is_empty() || !self.node.is_screening_on() {
             return Ok((None, Vec::new()));
         }
-        let sender = request
-            .caller
-            .actor()
-            .map_or("an anonymous client", |user| &user.name);
         let screened = self
             .compliance
-            .screen(subjects, sender.to_owned(), request.deadline);
+            .screen(subjects, sender_of(request), request.deadline);
         let screened = tokio::time::timeout_at(request.deadline.into(), screened).await;
         let (screened, named) = screened.map_err(|_| AuthError::DeadlineExceeded)??.unzip();
         Ok((screened, named.unwrap_or_default()))

@@ -1,6 +1,7 @@
 //! Everything that clients read of accounts, transfers and ledgers. Each result passes `read_filter`.
 
 pub(crate) mod account_numbers;
+pub(crate) mod customers;
 pub(crate) mod details;
 pub(crate) mod entry_authors;
 pub(crate) mod event_cursor;

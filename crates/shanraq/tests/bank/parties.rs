@@ -220,7 +220,12 @@ fn names_numbers_and_mappings_have_a_second_person_and_a_history() {
         bank.get(&format!("/v1/persons/export?account_ids={id}"))["earlier_names"][0]["name"],
         customer.name
     );
+    bank.post(
+        &format!("/v1/accounts/{id}/corrections"),
+        &json!({ "address": "1 Main Street, Cork" }),
+    );
     bank.erase(id, false);
+    assert_eq!(bank.get(&format!("/v1/accounts/{id}"))["address"], Value::Null);
     assert_eq!(
         auditor.get(&format!("/v1/accounts/{id}/names")),
         json!({ "names": [] })

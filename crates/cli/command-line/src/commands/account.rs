@@ -1,6 +1,7 @@
 //! `shanraq account`: creates and queries accounts on a running node.
 
 use super::account_create::CreateArgs;
+use super::customer::CorrectionArgs;
 use super::freeze::{FreezeArgs, UnfreezeArgs};
 use crate::output;
 use crate::time_arg::{DayBound, TimeArg};
@@ -66,6 +67,14 @@ enum Action {
         /// alias only removes them.
         #[arg(long = "alias", group = "label")]
         aliases: Option<Vec<String>>,
+    },
+    /// Correct the name, address or date of birth of one account's holder.
+    Correct {
+        /// Account id or IBAN.
+        /// Digits alone are always an id; write :2 for the account number 2.
+        id: AccountArg,
+        #[command(flatten)]
+        correction: CorrectionArgs,
     },
     /// Give an account its permanent IBAN or number, by which payment files find it.
     SetNumber {
@@ -201,6 +210,11 @@ pub fn run(args: &AccountArgs) -> Result<bool> {
                 .for_each(|aliases| aliases.retain(|alias| !alias.is_empty()));
             let label = books()?.describe_account(id_of(id)?, name.clone(), aliases)?;
             output::print(&[json!(label)], json).map(|()| true)
+        }
+        Action::Correct { id, correction } => {
+            let account = format!("/v1/accounts/{}", id_of(id)?);
+            let corrected = correction.send(&AdminClient::new(&args.remote)?, &account)?;
+            output::print(&[corrected], json).map(|()| true)
         }
         Action::SetNumber { id, number } => set_number(&args.remote, *id, number),
         Action::Names { id } => {

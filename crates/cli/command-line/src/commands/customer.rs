@@ -1,7 +1,8 @@
-//! `shanraq compliance customer`: freezes of all of a customer's accounts.
+//! `shanraq compliance customer`: what applies to all of a customer's accounts.
 
 use crate::output;
 use anyhow::Result;
+use api_types::accounts::{CorrectHolder, HolderCorrected};
 use api_types::compliance::customers::{Customer, CustomerSettings, FrozenCustomerList};
 use api_types::compliance::freezes::ChangeFreeze;
 use api_types::values::Uint64;
@@ -9,11 +10,11 @@ use clap::{Args, Subcommand};
 use cli_client::admin_client::AdminClient;
 use cli_client::grpc::RemoteArgs;
 use cli_client::id;
-use serde_json::json;
+use serde_json::{Value, json};
 
 const SETTINGS_PATH: &str = "/v1/compliance/customers";
 
-/// Show or freeze a customer: all accounts that have the same owner.
+/// Show, correct or freeze a customer: all accounts that have the same owner.
 #[derive(Debug, Args)]
 pub struct CustomerArgs {
     #[command(flatten)]
@@ -29,6 +30,14 @@ enum Action {
         /// The `user_data_128` of the customer's accounts.
         #[arg(value_parser = id::parse)]
         owner: u128,
+    },
+    /// Correct a customer's name, address or date of birth on all of their accounts.
+    Correct {
+        /// The `user_data_128` of the customer's accounts.
+        #[arg(value_parser = id::parse)]
+        owner: u128,
+        #[command(flatten)]
+        correction: CorrectionArgs,
     },
     /// Freeze all of a customer's accounts, including those that are opened later.
     Freeze(FreezeArgs),
@@ -60,6 +69,33 @@ struct FreezeArgs {
     reason: String,
 }
 
+#[derive(Debug, Args)]
+#[group(required = true, multiple = true)]
+pub(super) struct CorrectionArgs {
+    /// The right name. It replaces the name of each account.
+    #[arg(long)]
+    name: Option<String>,
+    /// The right postal address, on one line and ending in the country.
+    #[arg(long)]
+    postal_address: Option<String>,
+    /// The right date of birth, as YYYY-MM-DD. While approval is on, changing it needs approval.
+    #[arg(long)]
+    date_of_birth: Option<String>,
+}
+
+impl CorrectionArgs {
+    /// `subject` is the path of a customer or an account.
+    pub(super) fn send(&self, client: &AdminClient, subject: &str) -> Result<Value> {
+        let body = CorrectHolder {
+            name: self.name.as_deref().map(Into::into),
+            address: self.postal_address.as_deref().map(Into::into),
+            date_of_birth: self.date_of_birth.as_deref().map(Into::into),
+        };
+        let path = format!("{subject}/corrections");
+        Ok(client.post_as::<HolderCorrected>(&path, &body)?.json)
+    }
+}
+
 /// Runs the command.
 pub fn run(args: &CustomerArgs) -> Result<()> {
     let client = AdminClient::new(&args.remote)?;
@@ -73,6 +109,9 @@ pub fn run(args: &CustomerArgs) -> Result<()> {
     let set = |enabled| client.put_as::<CustomerSettings>(SETTINGS_PATH, &CustomerSettings { enabled });
     let rows = match &args.action {
         Action::Show { owner } => json!([client.get_as::<Customer>(&format!("/v1/customers/{owner}"))?.json]),
+        Action::Correct { owner, correction } => {
+            json!([correction.send(&client, &format!("/v1/customers/{owner}"))?])
+        }
         Action::Freeze(freeze) => json!([change_freeze("freeze", freeze, None)?.json]),
         Action::Unfreeze { freeze, order } => json!([change_freeze("unfreeze", freeze, *order)?.json]),
         Action::Frozen => client

@@ -1,11 +1,12 @@
-//! Reads dates of birth. The one in an account's metadata is the bank's own record; a payer can type anything into a payment.
+//! Reads dates of birth. The one in an account's label, or else in its metadata, is the bank's own record; a payer can type anything into a payment.
 
 use super::search::{Flagged, Suspect};
 use crate::names::fold;
 use controls_state::compliance::Target;
 use foldhash::HashMap;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX};
-use node::Node;
+use node::{AccountView, Node, ReadError, Withheld};
+use records::Collection;
 use screening::BirthDate;
 use serde_json::Value;
 
@@ -36,6 +37,10 @@ fn date_of(json: &[u8], party: &str) -> Option<BirthDate> {
     let [text] = dates_in(&value, party)[..] else {
         return None;
     };
+    past_date(text)
+}
+
+fn past_date(text: &str) -> Option<BirthDate> {
     let today = jiff::Timestamp::now()
         .to_zoned_datetime(jiff::tz::TimeZone::UTC)
         .date();
@@ -56,8 +61,28 @@ pub fn with_birth_date(mut label: Value, metadata: Option<&str>) -> Value {
     label
 }
 
-/// The dates of the flagged holders. A new account's is in its request, and an account that cannot be read has none.
-pub(super) async fn of_holders(node: &Node, flagged: &[Flagged]) -> HashMap<u128, BirthDate> {
+/// A corrected date hides the one in the metadata, even if it is a placeholder.
+fn stored_date(node: &Node, view: &AccountView) -> Result<Option<BirthDate>, ReadError> {
+    if view.withheld == Some(Withheld::KeyUnavailable) {
+        return Err(ReadError::Unavailable);
+    }
+    let records = node.records();
+    let label = records.document(Collection::AccountLabels, view.account.id.0);
+    let label = node.decrypt_metadata(label.map(|it| it.value.clone()))?;
+    let label: Value = serde_json::from_slice(&label.unwrap_or_default()).unwrap_or_default();
+    Ok(match label["date_of_birth"].as_str() {
+        Some(corrected) => past_date(corrected),
+        None => date_of(view.metadata.as_deref().unwrap_or_default(), ""),
+    })
+}
+
+/// The dates of the flagged holders. A new account's is in its request, and `corrected` replaces that of an existing one. The
+/// result is empty if an account cannot be read.
+pub(super) async fn of_holders(
+    node: &Node,
+    flagged: &[Flagged],
+    corrected: Option<&str>,
+) -> HashMap<u128, Option<BirthDate>> {
     let mut dates = HashMap::<AccountId, Option<BirthDate>>::default();
     for it in flagged {
         if let Target::Holder(id) = it.target {
@@ -73,16 +98,14 @@ pub(super) async fn of_holders(node: &Node, flagged: &[Flagged]) -> HashMap<u128
         let Ok(stored) = node.accounts(ids.to_vec()).await else {
             return HashMap::default();
         };
-        dates.extend(
-            stored
-                .into_iter()
-                .map(|it| (it.account.id, date_of(&it.metadata.unwrap_or_default(), ""))),
-        );
+        for view in stored {
+            let Ok(date) = corrected.map_or_else(|| stored_date(node, &view), |it| Ok(past_date(it))) else {
+                return HashMap::default();
+            };
+            dates.insert(view.account.id, date);
+        }
     }
-    dates
-        .into_iter()
-        .filter_map(|(id, date)| Some((id.0, date?)))
-        .collect()
+    dates.into_iter().map(|(id, date)| (id.0, date)).collect()
 }
 
 /// The account's date says nothing about a signatory, the second holder of a joint account, or a listed account number.

@@ -1,13 +1,14 @@
-//! Screens the holders of a request's accounts, so that none of them can pay before the rescreen has reached them.
+//! Screens the holders of a request's accounts, when they are corrected, and so that none of them can pay before the rescreen has
+//! reached them.
 
 use super::{Subject, SubjectText};
 use crate::{ComplianceError, Service};
 use boxed_async::boxed;
 use controls_state::compliance::Target;
 use ledger::{AccountId, EVENTS_PER_REQUEST_MAX};
-use node::{ReadError, SubmitError, Withheld};
+use node::{ReadError, Screened, SubmitError, Withheld};
 use payment_view::StatedPayment;
-use records::Collection;
+use records::{Collection, PutDocument};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
@@ -59,6 +60,37 @@ impl Service {
             }
         }
         Ok(listed)
+    }
+
+    /// Screens new labels, and what their accounts have stored: `born`, the corrected date of birth, can end the dismissal of a hit
+    /// in any of those texts. Returns `None` if screening is off or cannot run.
+    ///
+    /// # Errors
+    /// [`ComplianceError`] if a holder cannot be read, or the hits are too many to record.
+    #[boxed]
+    pub async fn screen_correction(
+        &self,
+        labels: &[PutDocument],
+        born: Option<&str>,
+        sender: String,
+        deadline: Instant,
+    ) -> Result<Option<Screened>, ComplianceError> {
+        let ids = Vec::from_iter(labels.iter().map(|it| AccountId(it.key)));
+        let stored = self.holder_subjects(&ids).await?;
+        let mut subjects = Vec::from_iter(labels.iter().map(|it| Subject {
+            target: Target::Holder(it.key),
+            transfer: None,
+            text: SubjectText::Stored(it.value.clone()),
+            with_reference: None,
+        }));
+        subjects.extend(stored);
+        let Some((mut screened, _)) = self.screen_as_born(subjects, sender, deadline, born).await? else {
+            return Ok(None);
+        };
+        // The old label and the new one may have the same hit.
+        let mut keys = BTreeSet::new();
+        screened.findings.retain(|it| keys.insert(it.key.clone()));
+        Ok(Some(screened))
     }
 
     /// The metadata, the label and the number of each account that exists.

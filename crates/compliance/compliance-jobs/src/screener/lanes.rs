@@ -178,6 +178,17 @@ impl Service {
         sender: String,
         deadline: Instant,
     ) -> Result<Option<(Screened, Vec<Target>)>, SubmitError> {
+        self.screen_as_born(subjects, sender, deadline, None).await
+    }
+
+    /// Like [`Self::screen`]. `born` replaces the stored date of birth of every holder.
+    pub(super) async fn screen_as_born(
+        &self,
+        subjects: Vec<Subject>,
+        sender: String,
+        deadline: Instant,
+        born: Option<&str>,
+    ) -> Result<Option<(Screened, Vec<Target>)>, SubmitError> {
         let Ok(Some(screener)) = self.screener().await else {
             return Ok(None);
         };
@@ -197,7 +208,7 @@ impl Service {
             Err(_) => return Ok(None),
         };
         let reserved_bytes = EVIDENCE_COPIES * search.evidence_bytes;
-        let findings = Box::pin(screener.findings(&self.node, sender, search.flagged, reserved_bytes));
+        let findings = Box::pin(screener.findings(&self.node, sender, search.flagged, reserved_bytes, born));
         let Ok(Ok(findings)) = tokio::time::timeout_at(deadline.into(), findings).await else {
             return Ok(None);
         };

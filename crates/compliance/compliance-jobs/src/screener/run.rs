@@ -32,8 +32,8 @@ struct Run<'a> {
     controls: Arc<controls_state::Controls>,
     confirmations: OnceCell<Vec<Confirmation>>,
     bank_accounts: BankAccounts,
-    /// The dates of birth that may dismiss hits, by account.
-    birth_dates: HashMap<u128, BirthDate>,
+    /// The dates of birth that may dismiss hits, by account. `None` if the account is known to have none.
+    birth_dates: HashMap<u128, Option<BirthDate>>,
     own_numbers: RefCell<OwnNumbers>,
 }
 
@@ -49,13 +49,14 @@ struct Occurrence<'a> {
 
 impl Screener {
     /// The findings for the hits that no clearance covers. A batch without hits reads nothing. The current request first
-    /// waits for `reserved_bytes` of memory.
+    /// waits for `reserved_bytes` of memory. `born` replaces the stored date of birth of every holder.
     pub(crate) async fn findings(
         self: &Arc<Self>,
         node: &Node,
         sender: String,
         flagged: Vec<Flagged>,
         reserved_bytes: usize,
+        born: Option<&str>,
     ) -> Result<Vec<Finding>, ReadError> {
         if flagged.is_empty() {
             return Ok(Vec::new());
@@ -67,7 +68,7 @@ impl Screener {
         let (screener, node, controls) = (self.clone(), node.clone(), node.controls());
         let bank_accounts = BankAccounts::read(&node, controls.compliance(), ids).await;
         let birth_dates = match self.dismisses_by_birth_date {
-            true => births::of_holders(&node, &flagged).await,
+            true => births::of_holders(&node, &flagged, born).await,
             false => HashMap::default(),
         };
         let findings = tokio::task::spawn_blocking(budget::inherit(move || {
@@ -205,6 +206,12 @@ impl Run<'_> {
         ])
     }
 
+    /// Whether the holder's date of birth is known not to rule out the hit, as after a correction.
+    fn contradicts_dismissal(&self, holder: u128, hit: &Hit) -> bool {
+        let known = self.birth_dates.get(&holder);
+        known.is_some_and(|born| born.is_none_or(|it| !it.rules_out(hit)))
+    }
+
     /// Records the hits that the holder's date of birth newly rules out. It overrules no officer, and no case that has frozen the account.
     fn dismissal(&self, at: &Occurrence<'_>, suspect: &Suspect) -> Option<Finding> {
         let (Target::Holder(holder), compliance) = (at.target, self.controls.compliance()) else {
@@ -213,6 +220,8 @@ impl Run<'_> {
         let born = self
             .birth_dates
             .get(&holder)
+            .copied()
+            .flatten()
             .filter(|_| births::names_holder_alone(suspect))?;
         if compliance.freeze(holder).is_some_and(|it| !it.cases.is_empty()) {
             return None;
@@ -282,6 +291,7 @@ impl Run<'_> {
                 || compliance.is_cleared_for(unscoped, at.accounts, holder);
             let dismissal = dated_holder
                 .zip(suspect.hits.get(index))
+                .filter(|(id, hit)| !self.contradicts_dismissal(*id, hit))
                 .map(|(id, hit)| self.dismissed_match(id, unscoped, hit));
             let is_dismissed =
                 dismissal.is_some_and(|it| dismissed.contains(&it) || compliance.is_cleared(&it));

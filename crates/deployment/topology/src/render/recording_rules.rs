@@ -58,7 +58,7 @@ pub fn probe_increase(name: &str, span: &str) -> String {
 
 /// Operations that post transfers or create what they are posted to, as in the `operation` label: REST method
 /// and path, or gRPC name.
-pub const WRITE_OPERATIONS: [&str; 27] = [
+pub const WRITE_OPERATIONS: [&str; 29] = [
     "PUT /v1/payment-mapping",
     "POST /v1/accounts",
     "POST /v1/transfers",
@@ -79,6 +79,8 @@ pub const WRITE_OPERATIONS: [&str; 27] = [
     "PUT /v1/accounts/{id}/label",
     "POST /v1/accounts/labels",
     "PUT /v1/accounts/{id}/number",
+    "POST /v1/accounts/{id}/corrections",
+    "POST /v1/customers/{id}/corrections",
     "CreateAccounts",
     "CreateTransfers",
     "CancelTransfers",

@@ -59,7 +59,7 @@ contracts! {
     ExpireHolds "Expire holds":
         Replayed, Local, System, None, None;
     AccountLabel "Name an account":
-        Replayed, Replicated, Beforehand("the account is frozen"), AccountKey, Account;
+        Replayed, Replicated, Beforehand("the account is frozen, or a date of birth changes"), AccountKey, Account;
     AccountNumber "Give an account its number":
         Replayed, Replicated, Beforehand("a mapping exists, and does not call the number the bank's own"), AccountKey, Account;
     PaymentMapping "Set the payment mapping":

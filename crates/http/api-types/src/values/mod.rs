@@ -76,6 +76,11 @@ checked_string! {
     is_printable => EXPECTED_PRINTABLE
 }
 checked_string! {
+    /// A postal address, on one line.
+    HolderAddress, |text: &str| (1..=280).contains(&text.trim().chars().count()) => "must have 1 to 280 characters",
+    is_printable => EXPECTED_PRINTABLE
+}
+checked_string! {
     /// A further search term for an account.
     Alias, |text: &str| (1..=70).contains(&text.trim().chars().count()) => "must have 1 to 70 characters",
     is_printable => EXPECTED_PRINTABLE

@@ -1,8 +1,8 @@
 //! The JSON schemas of the field types, and the patterns that they share with parameters.
 
 use super::{
-    AccountName, CaseNote, Decimal, Id, List, Map, Metadata, MinorUnits, Name, Note, RawObject, ShortText,
-    SignedDecimal, Timestamp, Uint64,
+    AccountName, CaseNote, Decimal, HolderAddress, Id, List, Map, Metadata, MinorUnits, Name, Note,
+    RawObject, ShortText, SignedDecimal, Timestamp, Uint64,
 };
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use std::borrow::Cow;
@@ -54,6 +54,7 @@ field_schemas! {
     [] Note => text();
     [] CaseNote => text();
     [] AccountName => text();
+    [] HolderAddress => text();
     [] Id => text_matching(&format!("^({DECIMAL_128_PATTERN}|{UUID_PATTERN})$"));
     [] MinorUnits => text_matching(&format!("^{DECIMAL_128_PATTERN}$"));
     [] Decimal => text_matching(&format!("^{DECIMAL_128_PATTERN}$"));

@@ -170,6 +170,8 @@ const OPERATION_IDS: &[&str] = &[
     "closeCase",
     "closePeriod",
     "confirmClock",
+    "correctAccount",
+    "correctCustomer",
     "createAccounts",
     "createActor",
     "createKey",

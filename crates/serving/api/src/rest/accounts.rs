@@ -62,6 +62,7 @@ pub(super) fn label(name: Option<AccountName>, aliases: Option<List<Alias, ALIAS
     AccountLabel {
         name: name.map(|name| name.0.trim().to_owned()).unwrap_or_default(),
         aliases: aliases.iter().map(|alias| alias.trim().to_owned()).collect(),
+        ..AccountLabel::default()
     }
 }
 

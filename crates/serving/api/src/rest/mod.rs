@@ -7,6 +7,7 @@ mod account_openings;
 mod accounts;
 mod batches;
 pub mod body;
+mod customers;
 pub mod deserializer;
 mod details;
 pub mod endpoint;
@@ -39,6 +40,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         holds::endpoints(),
         accounts::endpoints(),
         account_numbers::endpoints(),
+        customers::endpoints(),
         payments::endpoints(),
         schedule::endpoints(),
         events::endpoints(),

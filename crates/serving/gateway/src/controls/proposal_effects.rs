@@ -119,10 +119,13 @@ fn append(text: &mut String, lines: impl IntoIterator<Item = String>) {
 impl AccountLabel {
     /// The quotes keep a name from posing as anything else.
     pub(crate) fn describe(&self) -> String {
-        match self.aliases.is_empty() {
-            true => format!("{:?}", self.name),
-            false => format!("{:?}, with the aliases {:?}", self.name, self.aliases),
-        }
+        let parts = [
+            Some(format!("{:?}", self.name)),
+            (!self.aliases.is_empty()).then(|| format!("with the aliases {:?}", self.aliases)),
+            self.address.as_ref().map(|it| format!("at {it:?}")),
+            self.date_of_birth.as_ref().map(|it| format!("born on {it}")),
+        ];
+        Vec::from_iter(parts.into_iter().flatten()).join(", ")
     }
 }
 

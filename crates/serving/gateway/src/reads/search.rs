@@ -349,6 +349,7 @@ mod tests {
             let label = AccountLabel {
                 name: name.to_owned(),
                 aliases: aliases.iter().map(|alias| (*alias).to_owned()).collect(),
+                ..AccountLabel::default()
             };
             index.add(AccountId(id), TimestampNs(id as u64), &label);
         }

@@ -8,6 +8,7 @@ pub mod bank;
 mod clearances;
 pub mod compliance;
 mod controls_report;
+mod customers;
 mod effects;
 mod events;
 mod freezes;

@@ -144,8 +144,8 @@ async fn generate_ledger(scenario: &Scenario, visible_seed: u64, hidden_seed: u6
         let hidden_id = 50 + 3 * id + hidden.random.random_range(0..3);
         hidden.accounts.push(hidden_id);
         let mut accounts = vec![
-            json!({ "id": id, "ledger": 978, "code": 10 }),
-            json!({ "id": hidden_id, "ledger": hidden.ledger, "code": 77 }),
+            json!({ "id": id, "ledger": 978, "code": 10, "user_data_128": 2 }),
+            json!({ "id": hidden_id, "ledger": hidden.ledger, "code": 77, "user_data_128": if id == 1 { hidden_id } else { 2 } }),
         ];
         accounts.extend(
             hidden

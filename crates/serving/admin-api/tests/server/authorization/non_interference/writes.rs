@@ -169,6 +169,12 @@ impl Transcript<'_> {
                     .await;
             }
         }
+        for owner in [2, 53, 54, 55] {
+            let path = |rest: &str| format!("/v1/customers/{owner}/{rest}");
+            let moved = json!({ "address": "Galway" });
+            self.record_rest("correctCustomer", "POST", &path("corrections"), moved)
+                .await;
+        }
         for id in [1, 53, 54, 55] {
             let path = |rest: &str| format!("/v1/accounts/{id}/{rest}");
             self.record_rest("getBalanceSeries", "GET", &path("balances?points=2"), Value::Null)
@@ -182,6 +188,9 @@ impl Transcript<'_> {
                 json!({ "name": "Renamed" }),
             )
             .await;
+            let moved = json!({ "address": "Cork" });
+            self.record_rest("correctAccount", "POST", &path("corrections"), moved)
+                .await;
             let labels = json!({ "accounts": [{ "id": id }] });
             self.record_rest("describeAccounts", "POST", "/v1/accounts/labels", labels)
                 .await;

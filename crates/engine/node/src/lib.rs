@@ -108,7 +108,7 @@ pub use shards::{Placement, ShardId};
 pub use shares::Share;
 pub use staged_checkpoint::{CheckpointSource, StagedCheckpoint, StagedSnapshot};
 pub use threads::LostTermCallback;
-pub use trial_balance::BalanceCheck;
+pub use trial_balance::{BalanceCheck, add_balances};
 pub use verify::{IncrementalVerification, VerifyReport, VerifyStage, verify, verify_with_storage};
 
 /// The node's components, exposed for the simulator, which schedules them itself on a simulated disk and

@@ -119,7 +119,7 @@ pub fn summarize(accounts: impl Iterator<Item = (LedgerId, Balances)>) -> (u64, 
 }
 
 /// Saturates at 128 bits, because a single account may already hold the maximum.
-pub(crate) fn add_balances(sum: &mut Balances, addend: &Balances) {
+pub fn add_balances(sum: &mut Balances, addend: &Balances) {
     let add = |sum: &mut Amount, addend: Amount| sum.0 = sum.0.saturating_add(addend.0);
     add(&mut sum.debits_pending, addend.debits_pending);
     add(&mut sum.debits_posted, addend.debits_posted);

@@ -93,6 +93,28 @@ pub struct HolderCorrected {
     pub account_ids: Vec<Decimal>,
 }
 
+/// What a customer has with the bank.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CustomerTotals {
+    /// One for each ledger in which you may read an account of the customer, by ascending number.
+    pub totals: Vec<CurrencyTotal>,
+}
+
+/// The sum of a customer's accounts in one ledger. The normal side is always the credit side, so a loan or an overdraft reduces it.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CurrencyTotal {
+    /// The ledger's number.
+    pub ledger: u32,
+    /// The currency, such as EUR. Empty if the ledger has no description.
+    pub currency: String,
+    /// The number of decimal places to display: 2 if 1250 means 12.50.
+    pub scale: u8,
+    /// The number of accounts that were added up.
+    pub account_count: Uint64,
+    #[serde(flatten)]
+    pub net: NetBalance,
+}
+
 /// What to search for. It is sent in a body, so that customers' names stay out of access logs.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

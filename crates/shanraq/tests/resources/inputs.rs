@@ -166,7 +166,8 @@ impl Inputs {
             "getPayment" | "getTransfer" | "proveTransfer" | "refundTransfer" | "reverseTransfer" => {
                 self.payout_leg.clone()
             }
-            "getCustomer" | "correctCustomer" | "freezeCustomer" | "unfreezeCustomer" => "7".to_owned(),
+            "getCustomer" | "getCustomerTotals" | "correctCustomer" | "freezeCustomer"
+            | "unfreezeCustomer" => "7".to_owned(),
             "getTransaction" | "reverseTransaction" => PAYOUT.to_string(),
             "refundTransaction" => (PAYOUT + 1).to_string(),
             "captureTransaction" => HOLD.to_string(),

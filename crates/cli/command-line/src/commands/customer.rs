@@ -2,7 +2,7 @@
 
 use crate::output;
 use anyhow::Result;
-use api_types::accounts::{CorrectHolder, HolderCorrected};
+use api_types::accounts::{CorrectHolder, CustomerTotals, HolderCorrected};
 use api_types::compliance::customers::{Customer, CustomerSettings, FrozenCustomerList};
 use api_types::compliance::freezes::ChangeFreeze;
 use api_types::values::Uint64;
@@ -27,6 +27,12 @@ pub struct CustomerArgs {
 enum Action {
     /// Show a customer's accounts and freeze.
     Show {
+        /// The `user_data_128` of the customer's accounts.
+        #[arg(value_parser = id::parse)]
+        owner: u128,
+    },
+    /// Add up the accounts of a customer that you may read, for each currency.
+    Totals {
         /// The `user_data_128` of the customer's accounts.
         #[arg(value_parser = id::parse)]
         owner: u128,
@@ -109,6 +115,11 @@ pub fn run(args: &CustomerArgs) -> Result<()> {
     let set = |enabled| client.put_as::<CustomerSettings>(SETTINGS_PATH, &CustomerSettings { enabled });
     let rows = match &args.action {
         Action::Show { owner } => json!([client.get_as::<Customer>(&format!("/v1/customers/{owner}"))?.json]),
+        Action::Totals { owner } => {
+            let response = client.get_as::<CustomerTotals>(&format!("/v1/customers/{owner}/totals"))?;
+            let totals = Vec::from_iter(response.totals.iter().map(|it| json!(it)));
+            return output::print(&totals, args.remote.json);
+        }
         Action::Correct { owner, correction } => {
             json!([correction.send(&client, &format!("/v1/customers/{owner}"))?])
         }

@@ -91,7 +91,7 @@ pub const WRITE_OPERATIONS: [&str; 29] = [
 ];
 
 /// Operations that read ledger data.
-pub const READ_OPERATIONS: [&str; 42] = [
+pub const READ_OPERATIONS: [&str; 43] = [
     "GET /v1/reconciliations",
     "GET /v1/reconciliations/{id}",
     "GET /v1/reconciliations/{id}/balances",
@@ -122,6 +122,7 @@ pub const READ_OPERATIONS: [&str; 42] = [
     "POST /v1/accounts/numbers/lookup",
     "GET /v1/accounts/{id}/balances",
     "GET /v1/accounts/{id}/holds",
+    "GET /v1/customers/{id}/totals",
     "POST /v1/transfers/preview",
     "POST /v1/transactions/preview",
     "LookupAccounts",

@@ -218,6 +218,7 @@ const OPERATION_IDS: &[&str] = &[
     "getControlsReport",
     "getCustomer",
     "getCustomerSettings",
+    "getCustomerTotals",
     "getDataKeys",
     "getFinancialReport",
     "getIncident",

@@ -1,6 +1,6 @@
 //! Handlers for what applications do with customers. Those for freezes belong to the administrative API.
 
-use crate::operations::RequiredNode::Writer;
+use crate::operations::RequiredNode::{Reader, Writer};
 use crate::operations::{Operation, RestBinding, SMALL_BODY_BYTES_MAX};
 use crate::rest::endpoint::Endpoint;
 use crate::rest::input::Input;
@@ -8,7 +8,7 @@ use crate::rest::params;
 use crate::rest::reply::{RestResult, json_response};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
-use api_types::accounts::{CorrectHolder, HolderCorrected};
+use api_types::accounts::{CorrectHolder, CustomerTotals, HolderCorrected};
 use api_types::values::Decimal;
 use gateway::{Permission, action};
 use ledger::AccountId;
@@ -26,7 +26,24 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
             .rest(RestBinding::new("POST", "/v1/accounts/{id}/corrections")
                 .max_body_bytes(SMALL_BODY_BYTES_MAX).parameters(&["AccountId"]).error_statuses(&[404, 422]))
             .handler(correct_account),
+        Operation::new(Reader, Permission::ReadBooks, "getCustomerTotals", "Add up the accounts of a customer that you may read, for each currency.")
+            .with_targets(action::ACCOUNTS).equivalent_to(&action::QUERY_ACCOUNTS)
+            .rest(RestBinding::new("GET", "/v1/customers/{id}/totals").parameters(&["CustomerOwner"]).error_statuses(&[404]))
+            .handler(totals),
     ]
+}
+
+async fn totals(state: ApiState, call: Call, input: Input) -> RestResult<CustomerTotals> {
+    let owner = params::path_id(&input.path_value)?;
+    params::parse_query(input.uri.query(), &[])?;
+    let totals = state
+        .gateway
+        .reads
+        .customer_totals(call.auth_request(), owner)
+        .await?;
+    json_response(&CustomerTotals {
+        totals: totals.into_inner(),
+    })
 }
 
 async fn correct_customer(

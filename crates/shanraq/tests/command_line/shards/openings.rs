@@ -37,4 +37,10 @@ fn a_refusal_leaves_no_account_on_any_shard_and_a_retry_completes_an_opening() {
     assert_eq!(bare["results"][0]["result"], "created");
     assert_eq!(open(customer(&other, "C2")).1["results"][0]["result"], "exists");
     assert_eq!(parts_of(&other), json!(["Ann", "C2", "50"]));
+
+    let totals = second.run_ok("compliance customer totals 7 --json").json();
+    let counts = [0, 1].map(|at| json!([totals[at]["currency"], totals[at]["account_count"]]));
+    assert_eq!(json!(counts), json!([["USD", "1"], ["EUR", "2"]]));
+    second.run_ok("compliance customer correct 7 --name Anna");
+    assert_eq!([&ann, &other].map(|id| parts_of(id)[0].clone()), ["Anna"; 2]);
 }

@@ -1,7 +1,7 @@
 //! What applications do with customers.
 
 use super::approvals::{approve, enable_approval, proposal_of};
-use super::bank::Bank;
+use super::bank::{Bank, transfer};
 use super::compliance::{LISTED, cases};
 use super::payment_files::send_file;
 use serde_json::{Value, json};
@@ -115,4 +115,48 @@ async fn a_correction_is_screened_and_ends_no_hit() {
     }
     let cases = cases(&bank).await;
     assert_eq!(cases.iter().filter(|it| it["kind"] == "sanctions_hit").count(), 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn totals_cover_the_accounts_of_a_customer_that_the_caller_may_read() {
+    let bank = Bank::empty().await;
+    let key = &bank.root_key;
+    let accounts = json!([
+        { "id": 1, "currency": "EUR", "customer": 7 },
+        { "id": 2, "currency": "EUR", "customer": 7, "code": 77, "flags": ["credits_must_not_exceed_debits"] },
+        { "id": 3, "currency": "EUR", "customer": 8, "code": 10 },
+        { "id": 11, "currency": "USD", "customer": 7 },
+    ]);
+    open(&bank, accounts).await;
+    let loan_deposit_and_hold = [
+        transfer(1, 2, 1, 100, json!({})),
+        transfer(2, 3, 1, 30, json!({})),
+        transfer(3, 1, 3, 5, json!({ "flags": ["pending"] })),
+    ];
+    assert_eq!(
+        bank.book(key, &loan_deposit_and_hold).await,
+        "created created created"
+    );
+    let path = "/v1/customers/7/totals";
+    assert_eq!(
+        bank.get(key, path).await.ok()["totals"],
+        json!([
+            { "ledger": 840, "currency": "USD", "scale": 2, "account_count": "1", "balance": "0", "available": "0" },
+            { "ledger": 978, "currency": "EUR", "scale": 2, "account_count": "2", "balance": "30", "available": "25" },
+        ])
+    );
+    let clerk = bank.create_service_account("clerk", &["accountant"]).await;
+    let policy =
+        r#"forbid (principal == User::"clerk", action, resource) when { context.account.code == 77 };"#;
+    bank.set_policies(policy).await;
+    assert_eq!(bank.get(&clerk, path).await.ok()["totals"][1]["balance"], "130");
+    bank.get(key, "/v1/customers/9/totals").await.problem(404);
+
+    bank.put(key, "/v1/compliance/customers", json!({ "enabled": false }))
+        .await
+        .ok();
+    bank.get(key, path).await.problem(404);
+    bank.post(key, ANN, json!({ "name": "Branch" }))
+        .await
+        .problem(404);
 }

@@ -171,6 +171,8 @@ impl Transcript<'_> {
         }
         for owner in [2, 53, 54, 55] {
             let path = |rest: &str| format!("/v1/customers/{owner}/{rest}");
+            self.record_rest("getCustomerTotals", "GET", &path("totals"), Value::Null)
+                .await;
             let moved = json!({ "address": "Galway" });
             self.record_rest("correctCustomer", "POST", &path("corrections"), moved)
                 .await;

@@ -65,7 +65,9 @@ impl Records {
         std::iter::successors(newest, |it| self.version_replaced_at(it.written_at))
     }
 
-    fn version_replaced_at(&self, replaced_at: TimestampNs) -> Option<EarlierVersion<'_>> {
+    /// The label or mapping that the write at this time replaced with another value, if it replaced any.
+    #[must_use]
+    pub fn version_replaced_at(&self, replaced_at: TimestampNs) -> Option<EarlierVersion<'_>> {
         let stored = self.document(Collection::EarlierVersions, replaced_at.0.into())?;
         let (actor, rest) = stored.value.split_first_chunk()?;
         let (written_at, value) = rest.split_first_chunk()?;

@@ -44,9 +44,17 @@ impl Webhook {
     /// Whether it sends anything that the approval of `approved` did not cover.
     #[must_use]
     pub fn exceeds(&self, approved: &Self) -> bool {
-        let has_other_types =
-            self.types.is_empty() || self.types.iter().any(|it| !approved.types.contains(it));
-        self.url != approved.url || (has_other_types && !approved.types.is_empty())
+        let is_approved = |kind: &String| {
+            approved.types.contains(kind) || approved.types.is_empty() && !Self::is_account_event(kind)
+        };
+        let widens_to_all = self.types.is_empty() && !approved.types.is_empty();
+        self.url != approved.url || widens_to_all || !self.types.iter().all(is_approved)
+    }
+
+    /// Whether events of this type are about accounts. An empty list of types does not select them.
+    #[must_use]
+    pub fn is_account_event(kind: &str) -> bool {
+        kind.starts_with("account.")
     }
 
     /// The URL without its path and query.

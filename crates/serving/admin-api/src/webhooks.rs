@@ -85,7 +85,7 @@ pub(crate) struct StoredWebhook {
     /// The user whose rights filter the events. Absent if authentication was disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     owner: Option<String>,
-    /// The event types that it receives. Empty means all.
+    /// The event types that it receives. Empty means the default ones.
     types: Vec<String>,
     /// The most events in one request.
     batch_max: u32,
@@ -180,7 +180,7 @@ async fn resolve_start(
 pub(crate) struct CreateWebhook {
     /// Where to send events. Its origin must be on the operator's allow-list.
     url: String,
-    /// The event types to send. Default: all.
+    /// The event types to send. Default: all but `transaction.updated` and those about accounts.
     types: Option<List<ShortText, 32>>,
     /// The most events in one request, up to 500. Above 1, every body is an `events.batch`. Default: 1.
     batch_max: Option<u32>,
@@ -237,7 +237,7 @@ fn checked_batch_max(batch_max: u32) -> Result<u32, ApiError> {
 pub(crate) struct UpdateWebhook {
     /// Where to send events. A new URL needs the same approval as a new webhook.
     url: Option<String>,
-    /// The event types to send, or an empty list for all. Further types need the same approval as a new webhook.
+    /// The event types to send, or an empty list for the default ones. Further types need the same approval as a new webhook.
     types: Option<List<ShortText, 32>>,
     /// The most events in one request, up to 500. Above 1, every body is an `events.batch`.
     batch_max: Option<u32>,

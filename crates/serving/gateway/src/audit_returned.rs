@@ -53,6 +53,9 @@ impl Enforcer {
                 EventSubject::Transfer(row) => subjects.push(subject_of(row)),
                 EventSubject::Order(order) => subjects.extend(order.legs.iter().map(subject_of)),
                 EventSubject::FailedTransfer(failed) => subjects.extend(with_accounts(&failed.transfer)),
+                EventSubject::Accounts(update) => {
+                    subjects.extend(update.accounts.iter().map(|id| (SubjectKind::Account, id.0)));
+                }
                 EventSubject::Proposal(id) => {
                     subjects.extend(id.map(|id| (SubjectKind::Proposal, u128::from(id))))
                 }

@@ -1,5 +1,6 @@
 //! Everything that clients read of accounts, transfers and ledgers. Each result passes `read_filter`.
 
+pub(crate) mod account_events;
 pub(crate) mod account_numbers;
 pub(crate) mod customers;
 pub(crate) mod details;
@@ -27,6 +28,7 @@ pub(crate) mod search;
 pub(crate) mod statements;
 pub(crate) mod versions;
 
+pub use account_events::AccountUpdate;
 pub use account_numbers::Twin;
 pub use details::{HoldState, RefundState, TransferDetails};
 pub use entry_authors::Authors;

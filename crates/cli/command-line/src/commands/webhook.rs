@@ -25,7 +25,7 @@ enum Action {
     Add {
         /// Where to send events. Its origin must be in the node's `webhooks.allow`.
         url: String,
-        /// Send only events of these types, such as hold.expired. Default: all but transaction.updated.
+        /// Send only events of these types, such as hold.expired. Default: all but transaction.updated and those about accounts.
         #[arg(long = "type", value_name = "TYPE", value_delimiter = ',')]
         types: Vec<String>,
         /// Send up to this many events in one request, at most 500.
@@ -43,7 +43,7 @@ enum Action {
         /// Send only events of these types.
         #[arg(long = "type", group = "change", value_name = "TYPE", value_delimiter = ',')]
         types: Vec<String>,
-        /// Send events of all types but transaction.updated.
+        /// Send events of all types but transaction.updated and those about accounts.
         #[arg(long, group = "change", conflicts_with = "types")]
         all_types: bool,
         /// Send up to this many events in one request, at most 500.

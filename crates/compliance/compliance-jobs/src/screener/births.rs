@@ -1,4 +1,5 @@
-//! Reads dates of birth. The one in an account's label, or else in its metadata, is the bank's own record; a payer can type anything into a payment.
+//! Reads dates of birth. The one in an account's label, or else in its metadata, is the bank's own record; a payer can type
+//! anything into a payment.
 
 use super::search::{Flagged, Suspect};
 use crate::names::fold;

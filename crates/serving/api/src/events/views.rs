@@ -51,7 +51,13 @@ struct EventData {
     /// The whole transaction after the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     transaction: Option<TransactionJson>,
-    /// The scheduled transfer that failed.
+    /// The accounts that were opened, renamed, closed or frozen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    account_ids: Option<Vec<Decimal>>,
+    /// The customers who were frozen with all of their accounts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    customers: Option<Vec<Decimal>>,
+    /// The scheduled transfer that failed, or the hold that closed the accounts.
     #[serde(skip_serializing_if = "Option::is_none")]
     transfer_id: Option<Decimal>,
     /// The account that the failed transfer would have debited.
@@ -131,6 +137,12 @@ impl Event {
             EventSubject::Order(order) => {
                 data.transaction = Some(TransactionJson(views::transaction_update(*order)?))
             }
+            EventSubject::Accounts(update) => {
+                data.account_ids = Some(update.accounts.iter().map(|id| Decimal(id.0)).collect());
+                let customers = Vec::from_iter(update.customers.iter().copied().map(Decimal));
+                data.customers = Some(customers).filter(|it| !it.is_empty());
+                data.transfer_id = update.hold.map(|id| Decimal(id.0));
+            }
             EventSubject::FailedTransfer(failed) => {
                 data.transfer_id = Some(Decimal(failed.transfer.id.0));
                 data.debit_account_id = Some(Decimal(failed.transfer.debit_account_id.0));
@@ -151,9 +163,11 @@ impl Event {
             shard,
             at: event.timestamp,
         });
-        // An order's event has the time of the transfer that caused it.
+        // The events about an order and about closed accounts have the time of the transfer that caused them.
         let suffix = if data.transaction.is_some() {
             "_transaction"
+        } else if data.account_ids.is_some() {
+            "_account"
         } else {
             ""
         };

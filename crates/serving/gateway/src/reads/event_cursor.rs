@@ -27,6 +27,9 @@ pub(crate) const END_OF_BLOCK: TimestampNs = TimestampNs(u64::MAX);
 /// Marks the timestamp of a cursor that lies between a row's own event and the event about its order.
 const BEFORE_ORDER_EVENT: u64 = 1 << 63;
 
+/// Marks the timestamp of a cursor that lies between the event about the accounts that a row closed and the row's own event.
+const BEFORE_ROW_EVENT: u64 = 1 << 62;
+
 pub(crate) fn hash_prefix(hash: &BlockHash) -> u64 {
     u64::from_be_bytes(*hash.0.first_chunk().expect("a hash has 32 bytes"))
 }
@@ -50,13 +53,29 @@ impl EventCursor {
         self
     }
 
-    /// Moves a cursor that lies between two events to before both, and returns their timestamp.
+    /// The position just before the event of the row at which this cursor is.
+    pub(crate) fn before_row_event(mut self) -> Self {
+        if let Self::After { timestamp, .. } = &mut self {
+            timestamp.0 = (timestamp.0 & !BEFORE_ORDER_EVENT) | BEFORE_ROW_EVENT;
+        }
+        self
+    }
+
+    /// Moves a cursor that lies after a row's own event and before that of its order to before all events of the row, and
+    /// returns their timestamp.
     pub(crate) fn rewind_to_row(&mut self) -> Option<TimestampNs> {
+        self.rewind(BEFORE_ORDER_EVENT)
+    }
+
+    /// The same for a cursor from [`Self::before_row_event`]. It must follow [`Self::rewind_to_row`].
+    pub(crate) fn rewind_to_closing(&mut self) -> Option<TimestampNs> {
+        self.rewind(BEFORE_ROW_EVENT)
+    }
+
+    fn rewind(&mut self, mark: u64) -> Option<TimestampNs> {
         match self {
-            Self::After { timestamp, .. }
-                if *timestamp != END_OF_BLOCK && timestamp.0 > BEFORE_ORDER_EVENT =>
-            {
-                let row = timestamp.0 - BEFORE_ORDER_EVENT;
+            Self::After { timestamp, .. } if *timestamp != END_OF_BLOCK && timestamp.0 > mark => {
+                let row = timestamp.0 - mark;
                 timestamp.0 = row - 1;
                 Some(TimestampNs(row))
             }

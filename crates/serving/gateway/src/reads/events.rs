@@ -5,6 +5,9 @@
 
 use crate::accounts::account_ids;
 use crate::action::GET_APPROVAL_RULES;
+use crate::reads::account_events::{
+    AccountCause, AccountScope, AccountUpdate, CLOSED, FROZEN, OPENED, RENAMED, with_closings,
+};
 use crate::reads::event_cursor::{END_OF_BLOCK, EventCursor, hash_prefix};
 use crate::reads::feed::{belongs_in_feed, produces_row, rows_between};
 use crate::reads::order_events::KnownOrders;
@@ -23,7 +26,7 @@ use ledger::{
 use node::replay::Origin;
 use node::{ReadError, Withheld};
 use payment_view::Completeness;
-use records::{Collection, Document};
+use records::{Collection, Document, Webhook};
 use state::Command;
 use std::time::{Duration, Instant};
 
@@ -37,7 +40,7 @@ const ORDER_TIME_MAX: Duration = Duration::from_secs(5);
 const PERMISSION_RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The names of all event types. They are part of the API.
-pub const EVENT_TYPES: [&str; 14] = [
+pub const EVENT_TYPES: [&str; 18] = [
     BOOKED,
     PLACED,
     POSTED,
@@ -52,9 +55,13 @@ pub const EVENT_TYPES: [&str; 14] = [
     IMPORTED,
     HISTORY_LOST,
     ORDER_UPDATED,
+    OPENED,
+    RENAMED,
+    CLOSED,
+    FROZEN,
 ];
 const BOOKED: &str = "transfer.booked";
-const PLACED: &str = "hold.placed";
+pub(super) const PLACED: &str = "hold.placed";
 const POSTED: &str = "hold.posted";
 const VOIDED: &str = "hold.voided";
 const EXPIRED: &str = "hold.expired";
@@ -71,7 +78,8 @@ const ORDER_UPDATED: &str = "transaction.updated";
 /// Selects a page of events.
 #[derive(Clone, Copy, Debug)]
 pub struct EventQuery<'a> {
-    /// Some of [`EVENT_TYPES`]. Empty selects all but `transaction.updated`, which released consumers do not expect.
+    /// Some of [`EVENT_TYPES`]. Empty selects all but `transaction.updated` and those about accounts, which released
+    /// consumers do not expect.
     pub types: &'a [String],
     pub limit: usize,
     /// How long to wait if there is no event yet.
@@ -80,7 +88,19 @@ pub struct EventQuery<'a> {
 
 impl EventQuery<'_> {
     fn selects(&self, kind: &str) -> bool {
-        self.types.is_empty() && kind != ORDER_UPDATED || self.types.iter().any(|name| name == kind)
+        let is_default = kind != ORDER_UPDATED && !Webhook::is_account_event(kind);
+        self.types.is_empty() && is_default || self.types.iter().any(|name| name == kind)
+    }
+
+    fn selects_accounts(&self) -> bool {
+        self.types.iter().any(|name| Webhook::is_account_event(name))
+    }
+
+    /// Whether a cause can lead to a selected event.
+    fn needs(&self, cause: &Cause) -> bool {
+        self.selects(cause.kind)
+            || matches!(cause.source, Source::Row(_)) && self.selects(ORDER_UPDATED)
+            || cause.kind == PLACED && self.selects(CLOSED)
     }
 }
 
@@ -102,6 +122,7 @@ pub struct Event {
 pub enum EventSubject {
     Transfer(Box<VisibleTransfer>),
     Order(Box<OrderUpdate>),
+    Accounts(Box<AccountUpdate>),
     FailedTransfer(Box<FailedTransfer>),
     /// The number of a new proposal is unknown once the controls no longer keep it.
     Proposal(Option<u64>),
@@ -144,12 +165,29 @@ enum Source {
     },
     Proposal(u64),
     Receipt(u128, EncryptedMetadata),
+    Account(AccountCause),
     Gap(Box<Gap>),
 }
 
 /// The cause at a position of an entry, if there is one.
-fn cause_at(entry: &Entry, index: usize) -> Option<Cause> {
+fn cause_at(entry: &Entry, index: usize, accounts: Option<AccountScope>) -> Option<Cause> {
     let timestamp = TimestampNs(entry.timestamp.0 + index as u64);
+    let (kind, source) = match accounts.and_then(|scope| AccountCause::at(entry, index, scope)) {
+        Some(cause) => (cause.kind(), Source::Account(cause)),
+        None => source_at(entry, index, timestamp)?,
+    };
+    Some(Cause {
+        kind,
+        origin: entry.command.origin().map(|it| Origin {
+            at: TimestampNs(it.at.0 + index as u64),
+            ..it
+        }),
+        timestamp,
+        source,
+    })
+}
+
+fn source_at(entry: &Entry, index: usize, timestamp: TimestampNs) -> Option<(&'static str, Source)> {
     let (kind, source) = match (&entry.command, entry.command.ledger_body(), &entry.results) {
         (Command::Documents(command), ..) => {
             let is_receipt = |it: &&records::PutDocument| it.collection == Collection::ImportReceipts;
@@ -187,15 +225,7 @@ fn cause_at(entry: &Entry, index: usize) -> Option<Cause> {
         ) => transfer_cause(body, events, index, *results.get(index)?, timestamp)?,
         _ => return None,
     };
-    Some(Cause {
-        kind,
-        origin: entry.command.origin().map(|it| Origin {
-            at: TimestampNs(it.at.0 + index as u64),
-            ..it
-        }),
-        timestamp,
-        source,
-    })
+    Some((kind, source))
 }
 
 fn transfer_cause(
@@ -284,15 +314,16 @@ impl Reads {
         let stops_at = Instant::now() + SEARCH_TIME_MAX;
         let (mut events, mut step_size) = (Vec::new(), query.limit);
         let (start, delivered_row) = (cursor, cursor.rewind_to_row());
+        let delivered_closing = cursor.rewind_to_closing();
         let (rewound, mut leg_count) = (cursor, 0);
+        let accounts = query.selects_accounts().then(|| self.account_scope(request));
         loop {
-            let (mut causes, mut has_more) = self.next_causes(&mut cursor, head, step_size, stops_at).await?;
-            let wants_orders = query.selects(ORDER_UPDATED);
-            causes.retain(|(it, _)| {
-                query.selects(it.kind) || wants_orders && matches!(it.source, Source::Row(_))
-            });
+            let (mut causes, mut has_more) = self
+                .next_causes(&mut cursor, head, step_size, stops_at, accounts)
+                .await?;
+            causes.retain(|(it, _)| query.needs(it));
             let mut found = self.resolve_causes(request, filter, causes).await?;
-            if wants_orders {
+            if query.selects(ORDER_UPDATED) {
                 let (with_orders, stopped_at) = self
                     .add_order_events(request, filter, found, &mut leg_count)
                     .await?;
@@ -301,8 +332,14 @@ impl Reads {
                     (cursor, has_more) = (position, true);
                 }
             }
+            if accounts.is_some() {
+                found = with_closings(found);
+                Box::pin(self.hide_accounts(request, &mut found)).await?;
+            }
             found.retain(|it| {
-                query.selects(it.kind) && (it.kind == ORDER_UPDATED || Some(it.timestamp) != delivered_row)
+                let is_delivered = it.kind != ORDER_UPDATED && Some(it.timestamp) == delivered_row
+                    || it.kind == CLOSED && Some(it.timestamp) == delivered_closing;
+                query.selects(it.kind) && !is_delivered
             });
             events.extend(found);
             if events.len() > query.limit {
@@ -372,6 +409,7 @@ impl Reads {
         head: Height,
         count: usize,
         stops_at: Instant,
+        accounts: Option<AccountScope>,
     ) -> Result<(Vec<(Cause, EventCursor)>, bool), AuthError> {
         let (first, after) = match *cursor {
             EventCursor::Now if head == Height(0) => {
@@ -422,7 +460,7 @@ impl Reads {
                 let skipped = after.0.saturating_add(1).saturating_sub(entry.timestamp.0);
                 let indexes =
                     usize::try_from(skipped).unwrap_or(usize::MAX)..entry.results.event_count().max(1);
-                for cause in indexes.filter_map(|index| cause_at(entry, index)) {
+                for cause in indexes.filter_map(|index| cause_at(entry, index, accounts)) {
                     if causes.len() == count {
                         return Ok((causes, true));
                     }
@@ -491,6 +529,7 @@ impl Reads {
                         .rfind(|it| it.created_at == cause.timestamp.0);
                     self.proposal_subject(request, proposal.map(|it| it.id), Some(maker))
                 }
+                Source::Account(it) => self.account_subject(it, cause.timestamp)?,
                 Source::Gap(gap) => Some(EventSubject::Gap(gap)),
                 // Only the receivers of makers who opt in know this type.
                 Source::Proposal(id)

@@ -2,6 +2,7 @@
 
 use super::approvals::{approve, enable_approval, proposal_of};
 use super::bank::{Bank, transfer};
+use super::compliance::{LISTED, import_list};
 use super::payment_files::{bank_with_mapping, upload};
 use crate::login::json_str;
 use serde_json::{Value, json};
@@ -239,4 +240,79 @@ async fn a_scheduled_hold_is_not_reported_as_moved_money() {
         types(&follow(&bank, &bank.root_key, "", 1).await),
         ["hold.placed"]
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_of_accounts_are_events_for_those_who_ask_and_may_know() {
+    const TYPES: &str = "types=account.opened,account.renamed,account.closed,account.frozen,hold.placed";
+    let bank = Bank::empty().await;
+    let key = &bank.root_key;
+    import_list(&bank, LISTED).await;
+    let accounts = json!({ "accounts": [
+        { "id": 1, "currency": "EUR", "code": 10, "customer": 7 },
+        { "id": 2, "currency": "EUR", "code": 10 },
+        { "id": 3, "currency": "EUR", "code": 77 },
+    ] });
+    for _ in 0..2 {
+        bank.post(key, "/v1/accounts", accounts.clone()).await.ok();
+    }
+    let closing = transfer(1, 2, 1, 0, json!({ "flags": ["pending", "closing_debit"] }));
+    assert_eq!(bank.book(key, &[closing]).await, "created");
+    for label in [
+        json!({ "name": "Ann" }),
+        json!({ "name": "Ann" }),
+        json!({ "name": "Ann", "aliases": ["users:7"] }),
+        json!({ "name": LISTED }),
+    ] {
+        bank.put(key, "/v1/accounts/1/label", label).await.ok();
+    }
+    for subject in ["accounts/3", "customers/7"] {
+        let path = format!("/v1/{subject}/freeze");
+        bank.post(key, &path, json!({ "reason": "order" })).await.ok();
+    }
+    assert_eq!(types(&existing(&bank, key, "").await), ["hold.placed"]);
+
+    // Pages of one event put a cursor between the two events of the hold.
+    let read = async |key: &str| {
+        let (mut lines, mut cursor) = (Vec::new(), String::new());
+        loop {
+            let path = format!("/v1/events?{TYPES}&limit=1&cursor={cursor}");
+            let page = bank.get(key, &path).await.ok();
+            for event in page["events"].as_array().unwrap() {
+                let (kind, data) = (json_str(&event["type"]), &event["data"]);
+                let subject = data.get("customers").unwrap_or(&data["account_ids"]);
+                lines.push(format!("{kind} {}", subject[0].as_str().unwrap_or("-")));
+            }
+            if page["has_more"] == false {
+                return lines;
+            }
+            cursor = json_str(&page["cursor"]).to_owned();
+        }
+    };
+    let mut expected = vec![
+        "account.opened 1",
+        "account.opened 2",
+        "account.opened 3",
+        "account.closed 2",
+        "hold.placed -",
+        "account.renamed 1",
+        "account.renamed 1",
+        "account.frozen 1",
+        "account.frozen 3",
+        "account.frozen 7",
+    ];
+    assert_eq!(read(key).await, expected);
+
+    let clerk = bank.create_service_account("clerk", &["accountant"]).await;
+    bank.set_policies(r#"forbid (principal, action == Action::"listComplianceCases", resource);"#)
+        .await;
+    expected.retain(|it| *it != "account.frozen 1");
+    assert_eq!(read(key).await, expected);
+    expected.retain(|it| !it.contains("frozen"));
+    assert_eq!(read(&clerk).await, expected);
+    let policy =
+        r#"forbid (principal == User::"clerk", action, resource) when { context.account.code == 77 };"#;
+    bank.set_policies(policy).await;
+    expected.retain(|it| *it != "account.opened 3");
+    assert_eq!(read(&clerk).await, expected);
 }

@@ -15,17 +15,10 @@ fn one_command_opens_an_account_whose_parts_survive_a_crash() {
     node.run(create).assert_fails(1, &["account_number_taken"]);
     node.run("account create --name Ann")
         .assert_fails(1, &["--currency"]);
-    node.run_ok("compliance customer correct 7 --postal-address Cork --date-of-birth 1990-02-03");
-    let id = opened[0]["id"].as_str().unwrap();
-    node.run_ok(&format!("account correct {id} --postal-address Galway"));
     node.kill();
 
     let node = Node::start_in(&data);
-    let it = node.get(&format!("/v1/accounts/{id}"));
-    assert_eq!(
-        json!([it["address"], it["date_of_birth"]]),
-        json!(["Galway", "1990-02-03"])
-    );
+    let it = node.get(&format!("/v1/accounts/{}", opened[0]["id"].as_str().unwrap()));
     assert_eq!(
         json!([
             it["ledger"],

@@ -43,4 +43,12 @@ fn a_refusal_leaves_no_account_on_any_shard_and_a_retry_completes_an_opening() {
     assert_eq!(json!(counts), json!([["USD", "1"], ["EUR", "2"]]));
     second.run_ok("compliance customer correct 7 --name Anna");
     assert_eq!([&ann, &other].map(|id| parts_of(id)[0].clone()), ["Anna"; 2]);
+    second.run_ok(&format!(
+        "account correct {ann} --postal-address Cork --date-of-birth 1990-02-03"
+    ));
+    let it = first.get(&format!("/v1/accounts/{ann}"));
+    assert_eq!(
+        json!([it["address"], it["date_of_birth"]]),
+        json!(["Cork", "1990-02-03"])
+    );
 }

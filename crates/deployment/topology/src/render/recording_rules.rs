@@ -58,7 +58,7 @@ pub fn probe_increase(name: &str, span: &str) -> String {
 
 /// Operations that post transfers or create what they are posted to, as in the `operation` label: REST method
 /// and path, or gRPC name.
-pub const WRITE_OPERATIONS: [&str; 27] = [
+pub const WRITE_OPERATIONS: [&str; 29] = [
     "PUT /v1/payment-mapping",
     "POST /v1/accounts",
     "POST /v1/transfers",
@@ -79,6 +79,8 @@ pub const WRITE_OPERATIONS: [&str; 27] = [
     "PUT /v1/accounts/{id}/label",
     "POST /v1/accounts/labels",
     "PUT /v1/accounts/{id}/number",
+    "POST /v1/accounts/{id}/corrections",
+    "POST /v1/customers/{id}/corrections",
     "CreateAccounts",
     "CreateTransfers",
     "CancelTransfers",
@@ -89,7 +91,7 @@ pub const WRITE_OPERATIONS: [&str; 27] = [
 ];
 
 /// Operations that read ledger data.
-pub const READ_OPERATIONS: [&str; 42] = [
+pub const READ_OPERATIONS: [&str; 43] = [
     "GET /v1/reconciliations",
     "GET /v1/reconciliations/{id}",
     "GET /v1/reconciliations/{id}/balances",
@@ -120,6 +122,7 @@ pub const READ_OPERATIONS: [&str; 42] = [
     "POST /v1/accounts/numbers/lookup",
     "GET /v1/accounts/{id}/balances",
     "GET /v1/accounts/{id}/holds",
+    "GET /v1/customers/{id}/totals",
     "POST /v1/transfers/preview",
     "POST /v1/transactions/preview",
     "LookupAccounts",

@@ -912,7 +912,7 @@ type CreateWebhook struct {
 	// BatchMax The most events in one request, up to 500. Above 1, every body is an `events.batch`. Default: 1.
 	BatchMax uint32 `json:"batch_max,omitempty,omitzero"`
 
-	// Types The event types to send. Default: all.
+	// Types The event types to send. Default: all but `transaction.updated` and those about accounts.
 	Types []string `json:"types,omitempty,omitzero"`
 
 	// URL Where to send events. Its origin must be on the operator's allow-list.
@@ -942,6 +942,9 @@ type Event struct {
 
 // EventData The subject of an event. Its type determines the fields.
 type EventData struct {
+	// AccountIds The accounts that were opened, renamed, closed or frozen.
+	AccountIds []Uint128 `json:"account_ids,omitempty,omitzero"`
+
 	// Amount Its amount, in minor units.
 	Amount Uint128 `json:"amount,omitempty,omitzero"`
 
@@ -950,6 +953,9 @@ type EventData struct {
 
 	// CreditAccountID The account that it would have credited.
 	CreditAccountID Uint128 `json:"credit_account_id,omitempty,omitzero"`
+
+	// Customers The customers who were frozen with all of their accounts.
+	Customers []Uint128 `json:"customers,omitempty,omitzero"`
 
 	// DebitAccountID The account that the failed transfer would have debited.
 	DebitAccountID Uint128 `json:"debit_account_id,omitempty,omitzero"`
@@ -981,7 +987,7 @@ type EventData struct {
 	// Transfer The transfer or expiry, with the totals of its accounts after it.
 	Transfer *StoredTransfer `json:"transfer,omitempty"`
 
-	// TransferID The scheduled transfer that failed.
+	// TransferID The scheduled transfer that failed, or the hold that closed the accounts.
 	TransferID Uint128 `json:"transfer_id,omitempty,omitzero"`
 }
 
@@ -1086,7 +1092,7 @@ type NewAccount struct {
 	// Name At most 140 characters. Stored encrypted.
 	Name string `json:"name,omitempty,omitzero"`
 
-	// OverdraftLimit How far a customer may be overdrawn. It needs the permission `compliance`, and is refused while approval is on.
+	// OverdraftLimit How far a customer may be overdrawn. It needs the permission `compliance`, and approval while that is on.
 	OverdraftLimit Uint128 `json:"overdraft_limit,omitempty,omitzero"`
 
 	// Timestamp Only with the `imported` flag: the event's original time, in nanoseconds since 1970.
@@ -1260,7 +1266,7 @@ type Posting struct {
 	// Currency The code of the ledger's currency, such as EUR, in place of `ledger`.
 	Currency string `json:"currency,omitempty,omitzero"`
 
-	// Ledger The account's ledger.
+	// Ledger Default: the account's ledger.
 	Ledger uint32 `json:"ledger,omitempty,omitzero"`
 
 	// Side Whether the posting debits or credits the account.
@@ -1599,6 +1605,9 @@ type StoredAccount struct {
 	// AccountNumber The number that it was given, if any.
 	AccountNumber string `json:"account_number,omitempty,omitzero"`
 
+	// Address The holder's address, if it was corrected.
+	Address string `json:"address,omitempty,omitzero"`
+
 	// Aliases Further search terms, if it has any.
 	Aliases []string `json:"aliases,omitempty,omitzero"`
 
@@ -1619,6 +1628,9 @@ type StoredAccount struct {
 
 	// CreditsPosted The total of all posted credits, in minor units.
 	CreditsPosted Uint128 `json:"credits_posted"`
+
+	// DateOfBirth The holder's date of birth, if it was corrected.
+	DateOfBirth string `json:"date_of_birth,omitempty,omitzero"`
 
 	// DebitsPending The total of pending debits, in minor units.
 	DebitsPending Uint128 `json:"debits_pending"`
@@ -1857,7 +1869,7 @@ type StoredWebhook struct {
 	// State `active`, `failing`, `disabled` after a 410 response, or `removed`.
 	State string `json:"state"`
 
-	// Types The event types that it receives. Empty means all.
+	// Types The event types that it receives. Empty means the default ones.
 	Types []string `json:"types"`
 
 	// URL Where events are sent. An auditor sees only the origin of another user's webhook.
@@ -2004,7 +2016,7 @@ type UpdateWebhook struct {
 	// BatchMax The most events in one request, up to 500. Above 1, every body is an `events.batch`.
 	BatchMax uint32 `json:"batch_max,omitempty,omitzero"`
 
-	// Types The event types to send, or an empty list for all. Further types need the same approval as a new webhook.
+	// Types The event types to send, or an empty list for the default ones. Further types need the same approval as a new webhook.
 	Types []string `json:"types,omitzero"`
 
 	// URL Where to send events. A new URL needs the same approval as a new webhook.

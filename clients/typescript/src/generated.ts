@@ -28,7 +28,7 @@ export interface components {
       account_number?: string;
       /** @description Your id of the account's owner. It is stored as `user_data_128`. */
       customer?: bigint;
-      /** @description How far a customer may be overdrawn. It needs the permission `compliance`, and is refused while approval is on. */
+      /** @description How far a customer may be overdrawn. It needs the permission `compliance`, and approval while that is on. */
       overdraft_limit?: bigint;
       /**
        * Format: int64
@@ -213,7 +213,7 @@ export interface components {
       /** @description Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`. */
       closing_entry?: boolean;
     };
-    /** @description One debit or credit of a new transaction. It needs `account_id` or `account_number`. It needs `ledger` or `currency`, unless the transaction has a `currency`. */
+    /** @description One debit or credit of a new transaction. It needs `account_id` or `account_number`. A number also needs a `ledger` or a `currency`, which may be that of the transaction. */
     PostingInput: {
       /**
        * @description Whether the posting debits or credits the account.
@@ -228,7 +228,7 @@ export interface components {
       account_number?: string;
       /**
        * Format: int64
-       * @description The account's ledger.
+       * @description Default: the account's ledger.
        */
       ledger?: number;
       /** @description The code of the ledger's currency, such as EUR, in place of `ledger`. */
@@ -471,7 +471,7 @@ export interface components {
     CreateWebhook: {
       /** @description Where to send events. Its origin must be on the operator's allow-list. */
       url: string;
-      /** @description The event types to send. Default: all. */
+      /** @description The event types to send. Default: all but `transaction.updated` and those about accounts. */
       types?: string[];
       /**
        * Format: int64
@@ -483,7 +483,7 @@ export interface components {
     UpdateWebhook: {
       /** @description Where to send events. A new URL needs the same approval as a new webhook. */
       url?: string;
-      /** @description The event types to send, or an empty list for all. Further types need the same approval as a new webhook. */
+      /** @description The event types to send, or an empty list for the default ones. Further types need the same approval as a new webhook. */
       types?: string[];
       /**
        * Format: int64
@@ -913,6 +913,10 @@ export interface components {
       name?: string;
       /** @description Further search terms, if it has any. */
       aliases?: string[];
+      /** @description The holder's address, if it was corrected. */
+      address?: string;
+      /** @description The holder's date of birth, if it was corrected. */
+      date_of_birth?: string;
       /** @description The number that it was given, if any. */
       account_number?: string;
       /** @description Any JSON object of at most 4096 bytes and 32 levels of nesting. Stored encrypted. */
@@ -1262,7 +1266,11 @@ export interface components {
       transfer?: components["schemas"]["StoredTransfer"];
       /** @description The whole transaction after the change. */
       transaction?: components["schemas"]["TransactionUpdate"];
-      /** @description The scheduled transfer that failed. */
+      /** @description The accounts that were opened, renamed, closed or frozen. */
+      account_ids?: bigint[];
+      /** @description The customers who were frozen with all of their accounts. */
+      customers?: bigint[];
+      /** @description The scheduled transfer that failed, or the hold that closed the accounts. */
       transfer_id?: bigint;
       /** @description The account that the failed transfer would have debited. */
       debit_account_id?: bigint;
@@ -1311,7 +1319,7 @@ export interface components {
       id: bigint;
       /** @description Where events are sent. An auditor sees only the origin of another user's webhook. */
       url: string;
-      /** @description The event types that it receives. Empty means all. */
+      /** @description The event types that it receives. Empty means the default ones. */
       types: string[];
       /**
        * Format: int64
@@ -1795,6 +1803,8 @@ export const shapes = {
     fields: {
       transfer: "StoredTransfer",
       transaction: "TransactionUpdate",
+      account_ids: ["u128"],
+      customers: ["u128"],
       transfer_id: "u128",
       debit_account_id: "u128",
       credit_account_id: "u128",

@@ -45,7 +45,7 @@ class NewAccount(RequestModel):
     """
     overdraft_limit: U128 | None = None
     """
-    How far a customer may be overdrawn. It needs the permission `compliance`, and is refused while approval is on.
+    How far a customer may be overdrawn. It needs the permission `compliance`, and approval while that is on.
     """
     ledger: U32 | None = None
     """
@@ -542,7 +542,7 @@ class CreateWebhook(RequestModel):
     """
     types: list[str] | None = None
     """
-    The event types to send. Default: all.
+    The event types to send. Default: all but `transaction.updated` and those about accounts.
     """
     batch_max: U32 | None = None
     """
@@ -564,7 +564,7 @@ class UpdateWebhook(RequestModel):
     """
     types: list[str] | None = None
     """
-    The event types to send, or an empty list for all. Further types need the same approval as a new webhook.
+    The event types to send, or an empty list for the default ones. Further types need the same approval as a new webhook.
     """
     batch_max: U32 | None = None
     """
@@ -751,6 +751,14 @@ class StoredAccount(ResponseModel):
     """
     Further search terms, if it has any.
     """
+    address: str | None = None
+    """
+    The holder's address, if it was corrected.
+    """
+    date_of_birth: str | None = None
+    """
+    The holder's date of birth, if it was corrected.
+    """
     account_number: str | None = None
     """
     The number that it was given, if any.
@@ -869,7 +877,7 @@ class Balance(ResponseModel):
 
 class Posting(RequestModel):
     """
-    One debit or credit of a new transaction. It needs `account_id` or `account_number`. It needs `ledger` or `currency`, unless the transaction has a `currency`.
+    One debit or credit of a new transaction. It needs `account_id` or `account_number`. A number also needs a `ledger` or a `currency`, which may be that of the transaction.
     """
 
     model_config = ConfigDict(
@@ -893,7 +901,7 @@ class Posting(RequestModel):
     """
     ledger: U32 | None = None
     """
-    The account's ledger.
+    Default: the account's ledger.
     """
     currency: str | None = None
     """
@@ -1861,7 +1869,7 @@ class StoredWebhook(ResponseModel):
     """
     types: list[str]
     """
-    The event types that it receives. Empty means all.
+    The event types that it receives. Empty means the default ones.
     """
     batch_max: int
     """
@@ -2018,9 +2026,17 @@ class EventData(ResponseModel):
     """
     The whole transaction after the change.
     """
+    account_ids: list[U128] | None = None
+    """
+    The accounts that were opened, renamed, closed or frozen.
+    """
+    customers: list[U128] | None = None
+    """
+    The customers who were frozen with all of their accounts.
+    """
     transfer_id: U128 | None = None
     """
-    The scheduled transfer that failed.
+    The scheduled transfer that failed, or the hold that closed the accounts.
     """
     debit_account_id: U128 | None = None
     """

@@ -8,7 +8,10 @@
 
 mod headers;
 
-use crate::{AccountId, Amount, EncryptedMetadata, EventMetadata, Events, LedgerId, Transfer, TransferId};
+use crate::{
+    AccountId, AccountingDay, Amount, EncryptedMetadata, EventMetadata, Events, LedgerId, Transfer,
+    TransferId,
+};
 
 /// The start of the block's marker and of every header's.
 const MARKER_PREFIX: &[u8] = b"\xff\xff\xff\xff";
@@ -54,6 +57,8 @@ attributes! {
     3 => party_change: PartyChange,
     /// Present if a hold continues another.
     4 => renewal: Renewal,
+    /// Present if the transfer states an accounting date. Read it with [`crate::DatedTransfer::day`].
+    5 => accounting_day: AccountingDay,
 }
 
 /// The value of an attribute, of at most 255 bytes.
@@ -79,6 +84,19 @@ macro_rules! number_values {
     )*};
 }
 number_values!(u32, u128);
+
+impl Value for AccountingDay {
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        let last_second = u32::read(input)?;
+        let kind = *input.split_off_first()?;
+        (kind <= 1).then_some(Self::new(last_second, kind == 1))
+    }
+
+    fn write(self, out: &mut Vec<u8>) {
+        self.last_second().write(out);
+        out.push(self.is_closing().into());
+    }
+}
 
 fn write_attribute(tag: u8, value: Option<impl Value>, out: &mut Vec<u8>) {
     let Some(value) = value else { return };
@@ -234,10 +252,18 @@ impl<'a> Envelope<'a> {
     }
 }
 
-/// The part that a retry must repeat. The attributes follow from the transfer's id and text, so they are never compared.
+/// The part that a retry must repeat, besides the accounting day. The other attributes follow from the transfer's id and text.
 #[must_use]
 pub fn ciphertext(stored: Option<&EncryptedMetadata>) -> Option<&[u8]> {
     Envelope::parse(stored?).ciphertext
+}
+
+/// The stored bytes of the event at `index` of a request.
+#[must_use]
+#[inline]
+pub fn metadata_at(metadata: &[EventMetadata], index: usize) -> Option<&EncryptedMetadata> {
+    let position = metadata.binary_search_by_key(&index, |it| it.index as usize);
+    position.ok().map(|position| &metadata[position].sealed)
 }
 
 /// Whether stored bytes need [`crate::ATTRIBUTES_SINCE`].
@@ -253,9 +279,12 @@ impl Events<Transfer> {
         self.metadata.iter().any(|it| has_attribute_block(&it.sealed))
     }
 
-    /// Replaces each block of attributes by headers. Returns `false` if an attribute has no header.
+    /// Replaces each block of attributes by headers, and each day by a marker. Returns `false` if an attribute has neither.
     #[must_use]
     pub fn rewrite_as_headers(&mut self) -> bool {
+        if self.day_attributes().next().is_some() {
+            self.rewrite_days(|_, it| it.with_marker());
+        }
         for entry in &mut self.metadata {
             if has_attribute_block(&entry.sealed) {
                 let Some(stored) = entry.envelope().encode_as_headers() else {
@@ -313,6 +342,7 @@ mod tests {
                 reference_hash: has(1).then_some(0),
                 party_change: has(2).then_some(CHANGE),
                 renewal: has(3).then_some(RENEWAL),
+                accounting_day: None,
                 ciphertext: (has(1) || has(4)).then_some(TEXT),
             };
             let (block, headers) = (envelope.encode(), envelope.encode_as_headers().unwrap());
@@ -375,6 +405,14 @@ mod tests {
             &[marker, b"attr\x01\x10", &id, b"\x04\x30", &renewal, b"\0"],
             &[marker, b"rnew", &renewal, marker, b"txid", &id],
         );
+        let dated = Envelope {
+            accounting_day: Some(AccountingDay::new(9, true)),
+            ..Envelope::default()
+        };
+        let stored = b"\xff\xff\xff\xffattr\x05\x05\x09\0\0\0\x01\0";
+        assert_eq!(dated.encode().to_vec(), stored);
+        assert_eq!(Envelope::parse(stored), dated);
+        assert_eq!(dated.encode_as_headers(), None);
     }
 
     #[test]

@@ -8,9 +8,9 @@ use crate::chain::{Rejection, refuse_if};
 use crate::envelope::ciphertext;
 use crate::transfers::{Decision, OriginalTransfer};
 use crate::{
-    Account, AccountFlags, AccountId, Amount, Archive, Code as BusinessCode, CreateAccountResult,
-    CreateTransferResult as Code, EncryptedMetadata, Ledger, LedgerId, Transfer, TransferFlags as Flags,
-    Used,
+    Account, AccountFlags, AccountId, AccountingDay, Amount, Archive, Code as BusinessCode,
+    CreateAccountResult, CreateTransferResult as Code, DatedTransfer, EncryptedMetadata, Ledger, LedgerId,
+    Transfer, TransferFlags as Flags, Used,
 };
 
 /// Returns the first field in which a requested transfer differs from the transfer stored under the same id,
@@ -24,6 +24,34 @@ pub fn first_difference(requested: &Transfer, stored: &Transfer, pending: Option
     compare_kind(requested, stored)
         .and_then(|()| compare_fields(&with_inherited_fields(requested, stored, pending), stored))
         .err()
+}
+
+impl DatedTransfer {
+    /// Like [`first_difference`] without a pending transfer, but also compares the accounting days, whichever way each is stated.
+    #[must_use]
+    pub fn first_difference(self, stored: Self) -> Option<Code> {
+        let (requested, stored) = in_one_form(self, stored);
+        first_difference(&requested, &stored, None).or(compare_days(&requested, &stored).err())
+    }
+}
+
+/// Two markers stay in the user data, so that blocks from before [`crate::ATTRIBUTES_SINCE`] replay to the same results.
+fn in_one_form(event: DatedTransfer, stored: DatedTransfer) -> (DatedTransfer, DatedTransfer) {
+    match event.day_attribute.or(stored.day_attribute) {
+        Some(_) => (event.without_marker(), stored.without_marker()),
+        None => (event, stored),
+    }
+}
+
+/// Reports a difference as that of two markers, so that the result does not depend on the rules version.
+fn compare_days(event: &DatedTransfer, stored: &DatedTransfer) -> Result<(), Code> {
+    let (requested, stored) = (event.day_attribute, stored.day_attribute);
+    refuse_if!(
+        requested.map(AccountingDay::marker) != stored.map(AccountingDay::marker),
+        Code::ExistsWithDifferentUserData64
+    );
+    refuse_if!(requested != stored, Code::ExistsWithDifferentUserData32);
+    Ok(())
 }
 
 /// Like [`first_difference`], for accounts. An account can be closed after creation, so a request for an open
@@ -51,14 +79,19 @@ impl Ledger {
             Used::Applied { transfer, metadata } => (transfer, metadata),
             Used::Burnt(reason) => return Ok(Decision::AlreadyFailed(reason)),
         };
-        compare_kind(event, &stored)?;
+        let (event, stored) = in_one_form(
+            DatedTransfer::read(*event, encrypted_metadata),
+            DatedTransfer::read(stored, metadata.as_ref()),
+        );
+        compare_kind(&event, &stored)?;
         // The pending transfer is known, since the stored post or void of it was applied.
-        let pending = if needs_pending_transfer(event, &stored) {
+        let pending = if needs_pending_transfer(&event, &stored) {
             Some(self.find_pending_transfer(archive, event.pending_id)?)
         } else {
             None
         };
-        compare_fields(&with_inherited_fields(event, &stored, pending.as_ref()), &stored)?;
+        compare_fields(&with_inherited_fields(&event, &stored, pending.as_ref()), &stored)?;
+        compare_days(&event, &stored)?;
         refuse_if!(
             ciphertext(encrypted_metadata) != ciphertext(metadata.as_ref()),
             Code::ExistsWithDifferentMetadata

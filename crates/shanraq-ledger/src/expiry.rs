@@ -42,6 +42,7 @@ impl Ledger {
             credit,
             debit_balances,
             credit_balances,
+            day_attribute: None,
         };
         self.push_row(row, None, outcome);
     }

@@ -13,7 +13,8 @@
 //! - Posting, voiding and expiring holds: `resolve.rs`, `expiry.rs`. Scheduled transfers: `schedule.rs`.
 //! - Linked chains: `chain.rs`. Transactions with several legs: `transaction.rs`.
 //! - Retries of a used id: `exists.rs`. Imported timestamps: `import.rs`.
-//! - The attributes before a transfer's encrypted text: `envelope.rs`. The snapshot format: `snapshot.rs`.
+//! - The attributes before a transfer's encrypted text: `envelope.rs`. Its accounting day: `dated.rs`.
+//! - The snapshot format: `snapshot.rs`.
 
 #![deny(missing_docs)]
 
@@ -23,6 +24,7 @@ mod chain;
 mod command;
 mod cow;
 mod create_accounts;
+mod dated;
 mod describe;
 pub mod envelope;
 mod exists;
@@ -51,6 +53,7 @@ mod undo;
 
 pub use balance::SignedAmount;
 pub use command::*;
+pub use dated::{AccountingDay, DatedTransfer};
 pub use exists::{first_account_difference, first_difference};
 pub use guard::*;
 pub use ids::*;
@@ -111,7 +114,8 @@ pub const OVERDRAFTS_SINCE: u32 = 10;
 /// The rules version that lets a hold continue another; see [`envelope::Renewal`].
 pub const RENEWALS_SINCE: u32 = 10;
 
-/// The rules version that stores a transfer's attributes as one block; see [`envelope`]. It does not change the ledger's own rules.
+/// The rules version that stores a transfer's attributes as one block; see [`envelope`]. A retry then compares the
+/// accounting day among them.
 pub const ATTRIBUTES_SINCE: u32 = 11;
 
 /// The maximum number of events in one request.

@@ -1,9 +1,9 @@
 //! The output of applying a command: replies for the client and rows for the history index.
 
 use crate::{
-    Account, AccountNumber, Balances, CancelTransferResult, Control, CreateAccountResult,
-    CreateTransferResult, DescribeLedgerResult, EncryptedMetadata, RowNumber, TimestampNs, Transfer,
-    TransferId,
+    Account, AccountNumber, AccountingDay, Balances, CancelTransferResult, Control, CreateAccountResult,
+    CreateTransferResult, DatedTransfer, DescribeLedgerResult, EncryptedMetadata, RowNumber, TimestampNs,
+    Transfer, TransferId,
 };
 
 /// The results and effects of one command. Reusable between commands: [`Outcome::clear`] keeps the
@@ -120,9 +120,18 @@ pub struct Row {
     pub debit_balances: Balances,
     /// The credited account's totals after the row.
     pub credit_balances: Balances,
+    /// The day in the envelope of an applied transfer. Read it through [`Row::dated`].
+    pub day_attribute: Option<AccountingDay>,
 }
 
 impl Row {
+    /// The transfer with its accounting day.
+    #[must_use]
+    #[inline]
+    pub fn dated(&self) -> DatedTransfer {
+        DatedTransfer::new(self.transfer, self.day_attribute)
+    }
+
     /// Builds the row that records a permanently failed id and the reason, if known. `timestamp` must be that
     /// of the preceding transfer row.
     #[must_use]
@@ -139,6 +148,7 @@ impl Row {
             credit: AccountNumber::NONE,
             debit_balances: Balances::default(),
             credit_balances: Balances::default(),
+            day_attribute: None,
         }
     }
 

@@ -9,9 +9,9 @@ use crate::envelope::ciphertext;
 use crate::pending::{DueItem, expiry_time};
 use crate::transfers::{Decision, OriginalTransfer, check_fields, rejection_reply};
 use crate::{
-    Archive, ArchiveFault, CancelTransferResult, Candidate, CreateTransferResult as Code, EncryptedMetadata,
-    EventMetadata, Events, Guard, Ledger, Outcome, Stage, TimestampNs, Transfer, TransferFlags as Flags,
-    TransferId, TransferReply, Used,
+    Archive, ArchiveFault, CancelTransferResult, Candidate, CreateTransferResult as Code, DatedTransfer,
+    EncryptedMetadata, EventMetadata, Events, Guard, Ledger, Outcome, Stage, TimestampNs, Transfer,
+    TransferFlags as Flags, TransferId, TransferReply, Used,
 };
 
 /// A transfer that has been accepted but not yet applied.
@@ -101,7 +101,8 @@ impl Ledger {
         scheduled: &ScheduledTransfer,
     ) -> Result<Decision, Rejection<Code>> {
         let stored = &scheduled.transfer;
-        if let Some(code) = crate::exists::first_difference(event, stored, None) {
+        let waiting = DatedTransfer::read(*stored, scheduled.metadata.as_ref());
+        if let Some(code) = DatedTransfer::read(*event, encrypted_metadata).first_difference(waiting) {
             return Err(code.into());
         }
         // Require exact matches: the transfer has not been applied, so it cannot have been delayed or reduced

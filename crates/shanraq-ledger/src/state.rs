@@ -315,11 +315,11 @@ impl Ledger {
         account
     }
 
-    /// Appends a history row. All rows must go through here.
+    /// Appends a history row, with the day in its envelope. All rows must go through here.
     #[inline]
     pub(crate) fn push_row(
         &mut self,
-        row: Row,
+        mut row: Row,
         encrypted_metadata: Option<&EncryptedMetadata>,
         outcome: &mut Outcome,
     ) {
@@ -332,6 +332,7 @@ impl Ledger {
             self.last_row_timestamp = row.transfer.timestamp;
         }
         if let Some(ciphertext) = encrypted_metadata {
+            row.day_attribute = crate::envelope::Envelope::parse(ciphertext).accounting_day;
             outcome
                 .row_metadata
                 .push((outcome.rows.len() as u32, ciphertext.clone()));

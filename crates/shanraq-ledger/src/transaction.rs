@@ -8,8 +8,8 @@
 //! SHA-256 over the transaction id (16 bytes, big-endian) and the index (4 bytes, big-endian).
 
 use crate::{
-    AccountId, Amount, Code, CreateTransferResult, EVENTS_PER_REQUEST_MAX, LedgerId, Transfer, TransferFlags,
-    TransferId, first_difference,
+    AccountId, Amount, Code, CreateTransferResult, DatedTransfer, EVENTS_PER_REQUEST_MAX, LedgerId, Transfer,
+    TransferFlags, TransferId,
 };
 use std::collections::BTreeMap;
 
@@ -309,13 +309,13 @@ pub fn is_open(results: &[CreateTransferResult]) -> bool {
 /// the result code for the first differing field, or `linked_event_failed` if it is not stored. Returns
 /// `None` if all match.
 #[must_use]
-pub fn first_unlike_stored<'a>(
-    requested: &[Transfer],
-    find_stored: impl Fn(TransferId) -> Option<&'a Transfer>,
+pub fn first_unlike_stored(
+    requested: &[DatedTransfer],
+    find_stored: impl Fn(TransferId) -> Option<DatedTransfer>,
 ) -> Option<(usize, CreateTransferResult)> {
     requested.iter().enumerate().find_map(|(index, requested)| {
         let difference = match find_stored(requested.id) {
-            Some(stored) => first_difference(requested, stored, None),
+            Some(stored) => requested.first_difference(stored),
             None => Some(CreateTransferResult::LinkedEventFailed),
         };
         difference.map(|result| (index, result))

@@ -369,6 +369,7 @@ impl Ledger {
             credit,
             debit_balances,
             credit_balances,
+            day_attribute: None,
         };
         push_reply(&row, outcome);
         self.push_row(row, encrypted_metadata, outcome);

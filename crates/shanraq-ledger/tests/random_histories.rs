@@ -31,7 +31,10 @@ impl ModelComparison {
         let keeps_acceptance_order = supports_scheduling && seed / 8 % 2 == 1;
         let mut run = Self {
             seed,
-            generator: Generator::new(seed, config),
+            generator: match seed % 3 {
+                0 => Generator::new(seed, config).with_accounting_days(),
+                _ => Generator::new(seed, config),
+            },
             model: Model {
                 supports_scheduling,
                 keeps_acceptance_order,

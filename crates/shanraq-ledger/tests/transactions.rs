@@ -199,7 +199,9 @@ fn a_conflicting_transaction_is_reported_by_its_first_differing_transfer() {
     let split = |postings: &[Posting]| split(&HEAD, postings, derive_id).unwrap();
     let stored = split(&[debit(1, 10), credit(2, 4), credit(3, 6)]);
     let compare = |requested: &[Transfer]| {
-        first_unlike_stored(requested, |id| stored.iter().find(|transfer| transfer.id == id))
+        let undated = |transfer: &Transfer| shanraq_ledger::DatedTransfer::new(*transfer, None);
+        let requested = Vec::from_iter(requested.iter().map(undated));
+        first_unlike_stored(&requested, |id| stored.iter().find(|it| it.id == id).map(undated))
     };
     assert_eq!(compare(&stored), None);
     let shares_a_leg = split(&[debit(1, 1_000), credit(2, 4), credit(4, 996)]);

@@ -3,10 +3,11 @@
 //! The same seed and the same model states produce the same history.
 
 use crate::Model;
+use ledger::envelope::Envelope;
 use ledger::{
-    Account, AccountFlags as A, AccountId, ActorId, Amount, Code, Command, CommandBody, EncryptedMetadata,
-    EventMetadata, Events, LedgerDescription, LedgerId, TimestampNs, Transfer, TransferFlags as F,
-    TransferId,
+    Account, AccountFlags as A, AccountId, AccountingDay, ActorId, Amount, Code, Command, CommandBody,
+    EncryptedMetadata, EventMetadata, Events, LedgerDescription, LedgerId, TimestampNs, Transfer,
+    TransferFlags as F, TransferId,
 };
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -46,6 +47,16 @@ pub struct Generator {
     past_accounts: Vec<(Account, Option<EncryptedMetadata>)>,
     past_transfers: Vec<(Transfer, Option<EncryptedMetadata>)>,
     metadata_samples: Vec<EncryptedMetadata>,
+    has_days: bool,
+}
+
+fn dated_metadata(last_second: u32, is_closing: bool, ciphertext: Option<&[u8]>) -> EncryptedMetadata {
+    let envelope = Envelope {
+        accounting_day: Some(AccountingDay::new(last_second, is_closing)),
+        ciphertext,
+        ..Envelope::default()
+    };
+    envelope.encode()
 }
 
 impl Generator {
@@ -61,7 +72,18 @@ impl Generator {
             past_accounts: Vec::new(),
             past_transfers: Vec::new(),
             metadata_samples: samples.into_iter().map(EncryptedMetadata::from).collect(),
+            has_days: false,
         }
+    }
+
+    /// Gives some transfers an accounting day, as an attribute or as a marker. A node accepts attributes only under the latest rules.
+    #[must_use]
+    pub fn with_accounting_days(mut self) -> Self {
+        self.metadata_samples[1] = dated_metadata(1, false, None);
+        self.metadata_samples[2] = dated_metadata(1, true, None);
+        self.metadata_samples[3] = dated_metadata(2, false, Some(b"a".as_slice()));
+        self.has_days = true;
+        self
     }
 
     /// Returns a random integer below `end` from the generator's own random source.
@@ -345,6 +367,14 @@ impl Generator {
             if self.one_in(8) {
                 metadata = self.maybe_metadata();
             }
+            // Half of the retries state their day in the other form.
+            if transfer.user_data_64 == AccountingDay::DATE_MARKER
+                && metadata.is_none()
+                && transfer.id.0.is_multiple_of(2)
+            {
+                metadata = Some(dated_metadata(transfer.user_data_32, false, None));
+                (transfer.user_data_64, transfer.user_data_32) = (0, 0);
+            }
             return (transfer, metadata);
         }
         let mut transfer = if self.one_in(3) {
@@ -357,6 +387,9 @@ impl Generator {
             transfer.user_data_128 = self.random_below(3).into();
             transfer.user_data_64 = self.random_below(3);
             transfer.user_data_32 = self.random_below(3) as u32;
+        }
+        if self.has_days && transfer.user_data_64 == 2 {
+            transfer.user_data_64 = AccountingDay::DATE_MARKER;
         }
         (transfer, self.maybe_metadata())
     }

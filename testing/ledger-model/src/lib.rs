@@ -9,6 +9,7 @@
 
 mod archive;
 mod compliance;
+mod days;
 mod generator;
 mod model;
 mod order_workload;

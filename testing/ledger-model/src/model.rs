@@ -599,6 +599,7 @@ impl Model {
     ) {
         let debit = &self.accounts[&transfer.debit_account_id];
         let credit = &self.accounts[&transfer.credit_account_id];
+        let day_attribute = crate::days::attribute(metadata.as_ref());
         if let Some(sealed) = metadata {
             outcome.row_metadata.push((outcome.rows.len() as u32, sealed));
         }
@@ -609,6 +610,7 @@ impl Model {
             credit: credit.number,
             debit_balances: debit.balances,
             credit_balances: credit.balances,
+            day_attribute,
         });
         self.transfer_times.insert(transfer.timestamp);
         self.row_count += 1;

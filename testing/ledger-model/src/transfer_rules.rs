@@ -1,6 +1,7 @@
 //! The reference model's transfer rules, written as tables of checks in the order of
 //! `docs/reference/ledger.md`.
 
+use crate::days::Stated;
 use crate::model::{EventContext, Model, ModelTransfer, PendingStatus, expires_at};
 use ledger::{
     AccountFlags, AccountId, Amount, Balances, CreateTransferResult as R, EncryptedMetadata, Outcome,
@@ -122,6 +123,8 @@ impl Model {
         scheduled: &ScheduledTransfer,
     ) -> Result<TransferReply, R> {
         let (retry, original) = (event, &scheduled.transfer);
+        let sent = Stated::new(retry, metadata.as_ref(), scheduled.metadata.as_ref());
+        let kept = Stated::new(original, scheduled.metadata.as_ref(), metadata.as_ref());
         // A larger balancing amount or an earlier due time is reported only after the other fields.
         let has_smaller_amount = retry.amount < original.amount;
         let is_balancing = retry.flags.intersects(F::BALANCING_DEBIT | F::BALANCING_CREDIT);
@@ -162,12 +165,13 @@ impl Model {
             ),
             (retry.ledger != original.ledger, R::ExistsWithDifferentLedger),
             (retry.code != original.code, R::ExistsWithDifferentCode),
+            sent.day_check(&kept),
             (
                 retry.timestamp != original.timestamp,
                 R::ExistsWithDifferentNotBefore,
             ),
             (retry.amount != original.amount, R::ExistsWithDifferentAmount),
-            (*metadata != scheduled.metadata, R::ExistsWithDifferentMetadata),
+            (sent.text != kept.text, R::ExistsWithDifferentMetadata),
         ])?;
         Ok(TransferReply {
             timestamp: scheduled.accepted,
@@ -254,8 +258,10 @@ impl Model {
         metadata: &Option<EncryptedMetadata>,
         stored: &ModelTransfer,
     ) -> Result<(), R> {
-        let original = &stored.transfer;
-        let mut retry = *event;
+        let sent = Stated::new(event, metadata.as_ref(), stored.metadata.as_ref());
+        let kept = Stated::new(&stored.transfer, stored.metadata.as_ref(), metadata.as_ref());
+        let original = &kept.transfer;
+        let mut retry = sent.transfer;
         let mut amount_differs = retry.amount != original.amount;
         if retry.flags.intersects(F::BALANCING_DEBIT | F::BALANCING_CREDIT) {
             amount_differs = retry.amount < original.amount;
@@ -309,7 +315,8 @@ impl Model {
             ),
             (retry.ledger != original.ledger, R::ExistsWithDifferentLedger),
             (retry.code != original.code, R::ExistsWithDifferentCode),
-            (*metadata != stored.metadata, R::ExistsWithDifferentMetadata),
+            sent.day_check(&kept),
+            (sent.text != kept.text, R::ExistsWithDifferentMetadata),
         ])
     }
 

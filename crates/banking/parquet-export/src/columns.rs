@@ -1,9 +1,12 @@
 //! The tables, and the value of each column. This module is pure, and never sees metadata.
 
-use ledger::{Account, AccountFlags, AccountId, Balances, Row};
+use ledger::{Account, AccountFlags, AccountId, AccountingDay, Balances, Row};
 
 /// An amount is `high × AMOUNT_BASE + low`, because it has up to 39 digits and readers stop at 38.
 const AMOUNT_BASE: u128 = 10_u128.pow(18);
+
+/// Files have these columns from [`ledger::ATTRIBUTES_SINCE`] on. Until then, the previous release must be able to verify them.
+const DAY_COLUMNS: [&str; 2] = ["accounting_day_end_s", "closing_entry"];
 
 /// A table of the dataset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,11 +28,13 @@ impl Table {
         }
     }
 
-    pub(crate) fn schema(self) -> &'static str {
-        match self {
+    pub(crate) fn schema(self, has_days: bool) -> String {
+        let text = match self {
             Self::Accounts => include_str!("schema/accounts.schema"),
             Self::Transfers => include_str!("schema/transfers.schema"),
-        }
+        };
+        let is_kept = |line: &&str| has_days || !DAY_COLUMNS.iter().any(|name| line.contains(name));
+        text.split_inclusive('\n').filter(is_kept).collect()
     }
 }
 
@@ -52,6 +57,7 @@ pub(crate) struct Record {
     user_data_32: u32,
     debit: Option<Balances>,
     credit: Option<Balances>,
+    day: Option<AccountingDay>,
 }
 
 impl Record {
@@ -90,6 +96,7 @@ impl Record {
             user_data_32: transfer.user_data_32,
             debit: is_own(transfer.debit_account_id).then_some(row.debit_balances),
             credit: is_own(transfer.credit_account_id).then_some(row.credit_balances),
+            day: row.dated().day(),
         }
     }
 }
@@ -131,6 +138,8 @@ fn field(name: &str) -> fn(&Record) -> Option<u128> {
         "credit_debits_posted" => |it| Some(it.credit?.debits_posted.0),
         "credit_credits_pending" => |it| Some(it.credit?.credits_pending.0),
         "credit_credits_posted" => |it| Some(it.credit?.credits_posted.0),
+        "accounting_day_end_s" => |it| Some(it.day?.last_second().into()),
+        "closing_entry" => |it| Some(it.day?.is_closing().into()),
         _ => unreachable!("the schema has the unknown column {name}"),
     }
 }

@@ -325,7 +325,8 @@ impl Exporter {
         let (node, placement, shard) = (&self.node, self.node.placement(), self.node.shard());
         let placement = placement.as_deref();
         let is_own = |id: u128| placement.is_none_or(|it| it.is_owned_by(shard, id));
-        let (mut file, mut next) = (FileBuilder::new(table), numbers.start);
+        let has_days = node.rules_version() >= ledger::ATTRIBUTES_SINCE;
+        let (mut file, mut next) = (FileBuilder::new(table, has_days), numbers.start);
         while next < numbers.end {
             let limit = (numbers.end - next).min(EVENTS_PER_REQUEST_MAX as u64);
             if table == Table::Accounts {

@@ -4,7 +4,9 @@ use crate::columns::{Record, Table, numbers};
 use bytes::Bytes;
 use parquet::basic::{Compression, Type as PhysicalType, ZstdLevel};
 use parquet::column::reader::get_typed_column_reader;
-use parquet::data_type::{ByteArray, ByteArrayType, DataType, FixedLenByteArrayType, Int32Type, Int64Type};
+use parquet::data_type::{
+    BoolType, ByteArray, ByteArrayType, DataType, FixedLenByteArrayType, Int32Type, Int64Type,
+};
 use parquet::errors::Result;
 use parquet::file::metadata::KeyValue;
 use parquet::file::properties::WriterProperties;
@@ -20,8 +22,8 @@ const FOOTER_KEY: &str = "shanraq";
 /// The width of the decimals that do not fit 64 bits.
 const DECIMAL_BYTES: usize = 9;
 
-fn schema_of(table: Table) -> SchemaDescriptor {
-    let message = parse_message_type(table.schema()).expect("the schema is valid");
+fn schema_of(table: Table, has_days: bool) -> SchemaDescriptor {
+    let message = parse_message_type(&table.schema(has_days)).expect("the schema is valid");
     SchemaDescriptor::new(Arc::new(message))
 }
 
@@ -34,6 +36,7 @@ struct Column {
 }
 
 enum Values {
+    Boolean(Vec<bool>),
     Int32(Vec<i32>),
     Int64(Vec<i64>),
     Text(Vec<ByteArray>),
@@ -54,6 +57,7 @@ impl Column {
         let numbers = numbers(descriptor.name(), records);
         let present = numbers.iter().flatten().copied();
         let values = match descriptor.physical_type() {
+            PhysicalType::BOOLEAN => Values::Boolean(present.map(|it| it != 0).collect()),
             PhysicalType::INT32 => Values::Int32(present.map(narrow).collect()),
             PhysicalType::INT64 => Values::Int64(present.map(narrow).collect()),
             PhysicalType::BYTE_ARRAY => Values::Text(present.map(digits).collect()),
@@ -69,6 +73,7 @@ impl Column {
     fn write(&self, writer: &mut SerializedColumnWriter<'_>) -> Result<usize> {
         let levels = Some(&self.levels[..]).filter(|it| !it.is_empty());
         match &self.values {
+            Values::Boolean(it) => writer.typed::<BoolType>().write_batch(it, levels, None),
             Values::Int32(it) => writer.typed::<Int32Type>().write_batch(it, levels, None),
             Values::Int64(it) => writer.typed::<Int64Type>().write_batch(it, levels, None),
             Values::Text(it) => writer.typed::<ByteArrayType>().write_batch(it, levels, None),
@@ -80,6 +85,7 @@ impl Column {
 
     fn is_stored_in(&self, group: &dyn RowGroupReader, index: usize) -> Result<bool> {
         match &self.values {
+            Values::Boolean(it) => self.compare::<BoolType>(it, group, index),
             Values::Int32(it) => self.compare::<Int32Type>(it, group, index),
             Values::Int64(it) => self.compare::<Int64Type>(it, group, index),
             Values::Text(it) => self.compare::<ByteArrayType>(it, group, index),
@@ -131,8 +137,8 @@ pub(crate) struct FileBuilder {
 }
 
 impl FileBuilder {
-    pub fn new(table: Table) -> Self {
-        let schema = schema_of(table);
+    pub fn new(table: Table, has_days: bool) -> Self {
+        let schema = schema_of(table, has_days);
         let mut properties =
             WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
         // A dictionary only costs time where values rarely repeat.
@@ -194,7 +200,9 @@ impl StoredFile {
     }
 
     pub fn has_schema_of(&self, table: Table) -> bool {
-        self.0.metadata().file_metadata().schema_descr().columns() == schema_of(table).columns()
+        let stored = self.0.metadata().file_metadata().schema_descr().columns();
+        let is_stored = |has_days: bool| stored == schema_of(table, has_days).columns();
+        is_stored(true) || is_stored(false)
     }
 
     /// The number of rows in each row group.
@@ -219,7 +227,7 @@ impl StoredFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ledger::{Account, AccountId};
+    use ledger::{Account, AccountId, AccountingDay, Row, TimestampNs, TransferId};
 
     #[test]
     fn a_file_of_several_row_groups_equals_its_records_and_no_others() {
@@ -229,7 +237,7 @@ mod tests {
             ..Account::default()
         };
         let records = Vec::from_iter((1..ROWS_PER_GROUP as u128 + 3).map(|id| Record::account(&account(id))));
-        let mut builder = FileBuilder::new(Table::Accounts);
+        let mut builder = FileBuilder::new(Table::Accounts, true);
         records.iter().for_each(|it| builder.push(*it));
         let file = StoredFile::parse(builder.finish("text".to_owned()).into()).unwrap();
         assert_eq!(file.footer(), Some("text"));
@@ -239,5 +247,25 @@ mod tests {
         assert_eq!(file.differing_column(0, first).unwrap(), None);
         assert_eq!(file.differing_column(1, second).unwrap(), None);
         assert_eq!(file.differing_column(1, &first[..2]).unwrap(), Some("id"));
+    }
+
+    #[test]
+    fn only_a_file_under_the_latest_rules_has_the_accounting_day() {
+        let record = |day_attribute: Option<AccountingDay>| {
+            let row = Row {
+                day_attribute,
+                ..Row::burnt(TransferId(1), TimestampNs(1), None)
+            };
+            Record::transfer(&row, |_| true)
+        };
+        let records = |is_closing| [record(None), record(Some(AccountingDay::new(86_399, is_closing)))];
+        for (has_days, difference) in [(true, Some("closing_entry")), (false, None)] {
+            let mut builder = FileBuilder::new(Table::Transfers, has_days);
+            records(true).into_iter().for_each(|it| builder.push(it));
+            let file = StoredFile::parse(builder.finish(String::new()).into()).unwrap();
+            assert!(file.has_schema_of(Table::Transfers));
+            assert_eq!(file.differing_column(0, &records(true)).unwrap(), None);
+            assert_eq!(file.differing_column(0, &records(false)).unwrap(), difference);
+        }
     }
 }

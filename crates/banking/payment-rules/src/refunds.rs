@@ -2,7 +2,6 @@
 
 use crate::portions::{Share, divide};
 use crate::{IdUsage, Originals, OwnId, Portion, Refusal};
-use controls_state::accounting_dates::{CLOSING_MARKER, DATE_MARKER, is_closing_entry};
 use ledger::{Amount, CreateTransferResult, TransactionOutcome, Transfer, TransferFlags, TransferId};
 use records::{Records, is_refundable, refund_of};
 use std::collections::HashMap;
@@ -17,8 +16,6 @@ pub struct RefundPlan {
     pub ids: Vec<TransferId>,
     /// `None` for all that remains.
     shares: Option<Vec<Share>>,
-    /// The last second of the accounting date.
-    pub stored_date: Option<u32>,
 }
 
 impl RefundPlan {
@@ -35,7 +32,6 @@ impl RefundPlan {
             originals,
             ids: vec![id],
             shares: amount.map(|it| vec![share(it)]),
-            stored_date: None,
         }
     }
 
@@ -58,22 +54,7 @@ impl RefundPlan {
             ids: (0..).take(originals.transfers.len()).map(leg_id).collect(),
             originals,
             shares,
-            stored_date: None,
         })
-    }
-
-    /// Checks that the refund needs no accounting date.
-    ///
-    /// # Errors
-    /// [`Refusal::Invalid`] if it undoes a closing entry.
-    pub fn check_undated(&self) -> Result<(), Refusal> {
-        match self.originals.transfers.iter().any(is_closing_entry) {
-            true => Err(Refusal::invalid_field(
-                "/accounting_date",
-                "is needed, because only a dated reversal can undo a closing entry",
-            )),
-            false => Ok(()),
-        }
     }
 
     /// The original that an accounting date must not precede.
@@ -203,13 +184,6 @@ impl RefundPlan {
         let mut chain = Vec::new();
         for ((original, amount), id) in legs.zip(&self.ids) {
             let mut transfer = refund_of(original, *id, Amount(amount));
-            if let Some(last_second) = self.stored_date {
-                transfer.user_data_32 = last_second;
-                transfer.user_data_64 = match original.user_data_64 {
-                    CLOSING_MARKER => CLOSING_MARKER,
-                    _ => DATE_MARKER,
-                };
-            }
             transfer.flags = TransferFlags::LINKED;
             chain.push(transfer);
         }

@@ -40,6 +40,9 @@ pub enum ProjectionError {
         /// The version that this binary requires.
         known: i32,
     },
+    /// An earlier release has created the schema, which has this binary's version.
+    #[error("PRJ-0003: the projection's tables lack the columns of the accounting date; run the migration")]
+    MissingColumns,
     /// A configured value cannot be used.
     #[error("PRJ-0004: `{field}` {reason}")]
     InvalidOption { field: &'static str, reason: String },
@@ -113,7 +116,7 @@ impl ProjectionError {
         match self {
             Self::Connect { .. } => "PRJ-0001",
             Self::Database { .. } => "PRJ-0002",
-            Self::SchemaVersion { .. } => "PRJ-0003",
+            Self::SchemaVersion { .. } | Self::MissingColumns => "PRJ-0003",
             Self::InvalidOption { .. } => "PRJ-0004",
             Self::JournalMismatch { .. } => "PRJ-0005",
             Self::ConcurrentChange { .. } => "PRJ-0006",

@@ -10,9 +10,10 @@ use crate::error::unexpected_archive_fault;
 use journal::{Block, Entry, Results, StepRecord};
 use ledger::{
     Account, AccountNumber, ActorId, Command, CommandBody, CreateAccountResult, CreateTransferResult,
-    DescribeLedgerResult, Events, Height, Ledger, LedgerDescription, NoArchive, Outcome, TimestampNs,
-    Transfer, TransferFlags,
+    DescribeLedgerResult, EventMetadata, Events, Height, Ledger, LedgerDescription, NoArchive, Outcome,
+    TimestampNs, Transfer, TransferFlags,
 };
+use std::ops::Range;
 
 /// The ledger state as stored in the tables.
 #[derive(Debug, Default)]
@@ -195,7 +196,8 @@ impl Replica {
             .transfers
             .split_inclusive(|it| !it.flags.contains(TransferFlags::LINKED));
         let chains = chains.map(|chain| {
-            let events = without_metadata(chain.iter().map(|it| Transfer { timestamp, ..*it }).collect());
+            let mut events = without_metadata(chain.iter().map(|it| Transfer { timestamp, ..*it }).collect());
+            events.rewrite_days(|_, it| record.days.add_to(it.transfer));
             (
                 chain[0].timestamp,
                 chain.len(),
@@ -249,7 +251,7 @@ impl Replica {
             } else if run_start < index {
                 let run_command = Command {
                     actor: entry.command.actor(),
-                    body: make_body(without_metadata(events.events[run_start..index].to_vec())),
+                    body: make_body(part_of(events, run_start..index)),
                 };
                 let first_timestamp = TimestampNs(entry.timestamp.0 + run_start as u64);
                 self.apply_created(location, first_timestamp, &run_command, index - run_start)?;
@@ -328,6 +330,20 @@ impl Replica {
     /// The ledger descriptions, in ascending id order.
     pub(crate) fn descriptions(&self) -> impl Iterator<Item = &LedgerDescription> {
         self.ledger.descriptions()
+    }
+}
+
+/// A part of a request. Its metadata holds the accounting days.
+fn part_of<E: Copy>(request: &Events<E>, indexes: Range<usize>) -> Events<E> {
+    let position = |index: usize| request.metadata.partition_point(|it| (it.index as usize) < index);
+    let metadata = request.metadata[position(indexes.start)..position(indexes.end)].iter();
+    let metadata = metadata.map(|it| EventMetadata {
+        index: it.index - indexes.start as u32,
+        sealed: it.sealed.clone(),
+    });
+    Events {
+        metadata: metadata.collect(),
+        events: request.events[indexes].to_vec(),
     }
 }
 

@@ -198,11 +198,11 @@ pub fn kind_name(row: &Row) -> &'static str {
 pub(crate) const TRANSFER_COLUMNS: &str = "timestamp_ns, id, kind, debit_account_id, credit_account_id, amount, \
      pending_id, ledger, code, flags, timeout_s, user_data_128, user_data_64, user_data_32, debit_debits_pending, \
      debit_debits_posted, debit_credits_pending, debit_credits_posted, credit_debits_pending, credit_debits_posted, \
-     credit_credits_pending, credit_credits_posted";
+     credit_credits_pending, credit_credits_posted, accounting_day_end_s, closing_entry";
 
 fn put_transfer(out: &mut CopyBuffer, row: &Row) {
     let transfer = &row.transfer;
-    out.begin_row(22)
+    out.begin_row(24)
         .int8(transfer.timestamp.0 as i64)
         .uuid_or_null(transfer.id.0)
         .text(kind_name(row))
@@ -219,6 +219,10 @@ fn put_transfer(out: &mut CopyBuffer, row: &Row) {
         .int8_or_null(transfer.user_data_32);
     put_balances(out, &row.debit_balances);
     put_balances(out, &row.credit_balances);
+    match row.dated().day() {
+        Some(day) => out.int8(day.last_second().into()).boolean(day.is_closing()),
+        None => out.null().null(),
+    };
 }
 
 fn put_balances(out: &mut CopyBuffer, balances: &Balances) {

@@ -54,6 +54,10 @@ pub fn migrate(options: &ConnectOptions, partition_s: Option<NonZeroU64>) -> Res
     if !crate::retention::is_installed(&session)? {
         session.execute_batch(action, include_str!("schema/retention.sql"))?;
     }
+    // Even a change that does nothing would wait for every running report.
+    if !has_day_columns(&session)? {
+        session.execute_batch(action, include_str!("schema/accounting_day_columns.sql"))?;
+    }
     session.execute_batch(action, include_str!("schema/accounting_date.sql"))?;
     session.execute_batch(action, include_str!("schema/staging.sql"))?;
     session.execute_batch(action, "commit")?;
@@ -66,7 +70,17 @@ pub fn migrate(options: &ConnectOptions, partition_s: Option<NonZeroU64>) -> Res
 /// `Connect`, `Database`.
 pub fn is_migrated(options: &ConnectOptions) -> Result<bool, ProjectionError> {
     let session = BlockingSession::open(options, "shanraq projection migration")?;
-    Ok(read_schema_version(&session)? >= SCHEMA_VERSION && supports_staging(&session)?)
+    Ok(read_schema_version(&session)? >= SCHEMA_VERSION
+        && supports_staging(&session)?
+        && has_day_columns(&session)?)
+}
+
+pub(crate) fn has_day_columns(session: &BlockingSession) -> Result<bool, ProjectionError> {
+    session.run("look for the columns of the accounting date", async |client| {
+        let sql = "select exists (select from pg_catalog.pg_attribute \
+                   where attrelid = to_regclass('ledger.transfers') and attname = 'accounting_day_end_s')";
+        client.query_one_scalar(sql, &[]).await
+    })
 }
 
 pub(crate) fn supports_staging(session: &BlockingSession) -> Result<bool, ProjectionError> {

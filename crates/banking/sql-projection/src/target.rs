@@ -4,7 +4,7 @@
 use crate::check::CheckedRow;
 use crate::replica::{Replica, StoredState};
 use crate::rows::{ACCOUNT_COLUMNS, PENDING_COLUMNS, TRANSFER_COLUMNS, TableChanges};
-use crate::schema::{check_version, supports_staging};
+use crate::schema::{check_version, has_day_columns, supports_staging};
 use crate::session::BlockingSession;
 use crate::values::{CopyBuffer, Numeric, Uuid};
 use crate::{ConnectOptions, ProjectionError};
@@ -80,6 +80,9 @@ impl CandidateSession {
     pub(crate) fn open(options: &ConnectOptions, region: Option<&str>) -> Result<Self, ProjectionError> {
         let session = BlockingSession::open(options, APPLICATION_NAME)?;
         check_version(&session)?;
+        if !has_day_columns(&session)? {
+            return Err(ProjectionError::MissingColumns);
+        }
         if let Some(region) = region {
             claim_for_region(&session, region)?;
         }

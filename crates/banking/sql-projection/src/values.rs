@@ -156,6 +156,12 @@ impl CopyBuffer {
         self
     }
 
+    pub(crate) fn boolean(&mut self, value: bool) -> &mut Self {
+        self.bytes.put_i32(1);
+        self.bytes.put_u8(value.into());
+        self
+    }
+
     pub(crate) fn uuid(&mut self, value: u128) -> &mut Self {
         self.bytes.put_i32(16);
         self.bytes.put_u128(value);

@@ -247,6 +247,9 @@ fn the_accounting_date_is_the_stated_day_in_any_zone() {
         date(b"\xffACCDATE", 2, "UTC", "UTC") + &date(b"whatever", 0, "UTC", "UTC"),
         ""
     );
+    let of_a_capture = "select ledger.accounting_date(jsonb_populate_record(null::ledger.transfers, \
+        jsonb_build_object('flags', 4, 'user_data_64', 7, 'user_data_32', 9, 'accounting_day_end_s', 1796083199)))";
+    assert_eq!(fixture.sql(of_a_capture).trim(), "2026-11-30");
 }
 
 #[test]

@@ -13,7 +13,8 @@ use api_types::ledgers::{Ledger, LedgerList};
 use api_types::payments::{PaymentDetails, PaymentPage, QueryPayments};
 use api_types::queries::Lookup;
 use api_types::transfers::{
-    Booking, CreateRefund, CreateReversal, NewTransfer, Preview, StoredTransfer, TransferPage,
+    Booking, CreateRefund, CreateReversal, CreateTransfers, NewTransfer, Preview, StoredTransfer,
+    TransferPage, TransferResult, TransferResults,
 };
 use api_types::values::{AccountName, Alias, Decimal, Id, List, Metadata, MinorUnits};
 use ledger::{Transfer, TransferFlags};
@@ -251,11 +252,29 @@ impl BooksClient {
         }
     }
 
-    /// What the ledger would answer to a transfer. `text` has its details, its reference and its metadata.
+    /// What the ledger would answer to a transfer. `text` has its details, its reference, its date and its metadata.
     pub fn preview(&self, transfer: &Transfer, text: NewTransfer) -> Result<Response<Preview>> {
+        self.client
+            .query_as("/v1/transfers/preview", &Self::new_transfer(transfer, text))
+    }
+
+    /// Creates a transfer. Unlike gRPC, this takes an accounting date. `text` is as for [`Self::preview`].
+    pub fn create(&self, transfer: &Transfer, text: NewTransfer) -> Result<TransferResult> {
+        let body = CreateTransfers {
+            transfers: vec![Self::new_transfer(transfer, text)],
+        };
+        let response: Response<TransferResults> = self.client.post_as("/v1/transfers", &body)?;
+        response
+            .results
+            .first()
+            .cloned()
+            .context("the node returned no result")
+    }
+
+    fn new_transfer(transfer: &Transfer, text: NewTransfer) -> NewTransfer {
         let is_scheduled = transfer.flags.contains(TransferFlags::SCHEDULED);
         let flags = flags::names_of(transfer.flags.bits(), flags::transfer_names());
-        let body = NewTransfer {
+        NewTransfer {
             id: Some(Id(transfer.id.0)),
             debit_account_id: Some(Id(transfer.debit_account_id.0)),
             credit_account_id: Some(Id(transfer.credit_account_id.0)),
@@ -267,8 +286,7 @@ impl BooksClient {
             flags: flags.map(String::from).collect(),
             not_before: is_scheduled.then_some(Decimal(transfer.timestamp.0.into())),
             ..text
-        };
-        self.client.query_as("/v1/transfers/preview", &body)
+        }
     }
 
     /// What the ledger would answer to a transaction, given in its REST form. The node validates it.

@@ -40,7 +40,7 @@ impl Replay<'_> {
         if !request.accounts.is_empty() {
             self.create_accounts(remote, request.accounts)?;
         }
-        let transfers = self.without_renewals(&request.transfers, list);
+        let transfers = self.repeatable(&request.transfers, list);
         let transfers = self.defer_scheduled(transfers, list);
         self.create_transfers(remote, transfers)?;
         self.mark_ids_failed(remote, &request.failed_ids)?;
@@ -53,18 +53,21 @@ impl Replay<'_> {
         self.void_expired_holds(remote, &expired_ids)
     }
 
-    /// Reports the chains that renew a hold, and returns the rest. An ordinary request cannot tie the new hold to its payment.
-    fn without_renewals(&mut self, transfers: &[proto::Transfer], list: &Survey) -> Vec<proto::Transfer> {
-        const REASON: &str = "a partial capture or an adjustment needs its proof; repeat it with its /capture or /adjust route";
+    /// Reports the chains that an ordinary request cannot repeat, and returns the rest.
+    fn repeatable(&mut self, transfers: &[proto::Transfer], list: &Survey) -> Vec<proto::Transfer> {
         let mut rest = Vec::new();
         for chain in transfers.split_inclusive(|it| !is_linked(it)) {
-            if !chain.iter().any(|it| list.renewal_ids.contains(&transfer_id(it))) {
+            // A renewal follows its dated post, and its advice is the one that helps.
+            let mut reasons = chain
+                .iter()
+                .filter_map(|it| list.needing_proof.get(&transfer_id(it)));
+            let Some(&reason) = reasons.next_back() else {
                 rest.extend_from_slice(chain);
                 continue;
-            }
-            self.conflicts.add_withheld(chain, REASON);
+            };
+            self.conflicts.add_withheld(chain, reason);
             for transfer in chain {
-                self.count_result("transfer", &transfer_id(transfer).to_string(), REASON);
+                self.count_result("transfer", &transfer_id(transfer).to_string(), reason);
             }
         }
         rest

@@ -6,7 +6,8 @@
 use anyhow::{Context, Result};
 use controls_state::privacy::Privacy;
 use jiff::Timestamp;
-use ledger::{Account, AccountId, CreateTransferResult, Events, Transfer};
+use ledger::envelope::Envelope;
+use ledger::{Account, AccountId, AccountingDay, CreateTransferResult, DatedTransfer, Events, Transfer};
 use node::replay::Effect;
 use node::{MetadataCipher, Withheld};
 use serde::{Deserialize, Serialize};
@@ -134,6 +135,12 @@ pub struct TransferLine {
     /// Set only for a hold that continues another.
     #[serde(skip_serializing_if = "String::is_empty")]
     renewal_of: String,
+    /// The last second of an accounting date that the user data cannot state.
+    #[serde(skip_serializing_if = "is_zero")]
+    accounting_day_end_s: u32,
+    /// Whether a transfer with that second closes a year.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    closing_entry: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     metadata: Option<Box<RawValue>>,
 }
@@ -203,10 +210,14 @@ impl DiscardedEntry {
                 };
                 for (transfer, metadata) in with_metadata(chain) {
                     let accounts = [transfer.debit_account_id, transfer.credit_account_id];
-                    let renewal = metadata.and_then(|it| ledger::envelope::Envelope::parse(it).renewal);
+                    let envelope = metadata.map(Envelope::parse).unwrap_or_default();
+                    // An ordinary request can repeat a marker.
+                    let dated = DatedTransfer::new(*transfer, envelope.accounting_day).with_marker();
                     lines.push(TransferLine {
-                        renewal_of: nonzero_text(renewal.map_or(0, |it| it.original.0)),
-                        ..TransferLine::from_transfer(transfer, text.read(accounts, metadata)?)?
+                        renewal_of: nonzero_text(envelope.renewal.map_or(0, |it| it.original.0)),
+                        accounting_day_end_s: dated.day_attribute.map_or(0, AccountingDay::last_second),
+                        closing_entry: dated.day_attribute.is_some_and(AccountingDay::is_closing),
+                        ..TransferLine::from_transfer(&dated, text.read(accounts, metadata)?)?
                     });
                 }
             }
@@ -413,11 +424,17 @@ impl AccountLine {
 }
 
 impl TransferLine {
-    /// The id, if the transfer is a renewal.
-    pub(crate) fn renewal_id(&self) -> Option<u128> {
-        parse_u128("id", &self.id)
-            .ok()
-            .filter(|_| !self.renewal_of.is_empty())
+    /// The id and the reason, if an ordinary request would lose a part of the transfer.
+    pub(crate) fn need_of_proof(&self) -> Option<(u128, &'static str)> {
+        let reason = if !self.renewal_of.is_empty() {
+            "a partial capture or an adjustment needs its proof; repeat it with its /capture or /adjust route"
+        } else if self.accounting_day_end_s != 0 {
+            "an accounting date on a hold, on a capture or beside user data needs its proof; \
+             repeat the request in REST, or remove `accounting_day_end_s` to book it without the date"
+        } else {
+            return None;
+        };
+        Some((parse_u128("id", &self.id).ok()?, reason))
     }
 
     /// The id, if the transfer is scheduled.
@@ -445,8 +462,8 @@ impl TransferLine {
             user_data_32: transfer.user_data_32,
             timestamp: nonzero_text(wire.timestamp),
             not_before: nonzero_text(wire.not_before),
-            renewal_of: String::new(),
             metadata,
+            ..Self::default()
         })
     }
 

@@ -16,8 +16,8 @@ pub struct ReplayRequest {
     pub ledgers: Vec<proto::LedgerDescription>,
     pub accounts: Vec<proto::Account>,
     pub transfers: Vec<proto::Transfer>,
-    /// Those of the transfers that continue a hold.
-    pub renewal_ids: Vec<u128>,
+    /// Those of the transfers that no ordinary request can repeat, each with the reason.
+    pub needing_proof: Vec<(u128, &'static str)>,
     pub refunds: Vec<proto::Transfer>,
     pub failed_ids: Vec<u128>,
     pub cancelled_ids: Vec<u128>,
@@ -72,8 +72,8 @@ pub struct Survey {
     pub executed_ids: HashSet<u128>,
     /// The scheduled transfers that some line cancels.
     pub cancelled_ids: HashSet<u128>,
-    /// The holds that continue others.
-    pub renewal_ids: HashSet<u128>,
+    /// The transfers that no ordinary request can repeat, each with the reason.
+    pub needing_proof: HashMap<u128, &'static str>,
     /// Balancing transfers that precede an expiry or execution which the restored node already performed at
     /// startup.
     pub uncertain_balancing_ids: Vec<u128>,
@@ -106,7 +106,11 @@ impl ReplayRequest {
             labels: labels
                 .map(|(id, label)| Ok((parse_id("labels", id)?, serde_json::from_str(label.get())?)))
                 .collect::<Result<_>>()?,
-            renewal_ids: entry.transfers.iter().filter_map(|it| it.renewal_id()).collect(),
+            needing_proof: entry
+                .transfers
+                .iter()
+                .filter_map(|it| it.need_of_proof())
+                .collect(),
             ledgers: entry.ledgers.iter().map(|it| it.to_wire()).collect(),
             accounts: entry
                 .accounts
@@ -171,7 +175,7 @@ impl ReplayList {
                 {
                     survey.uncertain_balancing_ids.append(&mut balancing_ids);
                 }
-                survey.renewal_ids.extend(request.renewal_ids);
+                survey.needing_proof.extend(request.needing_proof);
                 survey.executed_ids.extend(due_ids);
                 survey.cancelled_ids.extend(request.cancelled_ids);
             }

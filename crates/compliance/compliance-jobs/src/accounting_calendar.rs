@@ -4,12 +4,12 @@
 //! only the open period's undated transfers. The first open day begins at the last cut-off, however long that makes it.
 
 use controls_state::Controls;
-use controls_state::accounting_dates::{day_ending_with, stated_second};
+use controls_state::accounting_dates::day_ending_with;
 use controls_state::compliance::{Compliance, Period};
 use jiff::civil::{Date, DateTime, date};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp, ToSpan as _};
-use ledger::{TimestampNs, Transfer};
+use ledger::{AccountingDay, DatedTransfer, TimestampNs};
 use std::sync::Arc;
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -166,24 +166,24 @@ impl AccountingCalendar {
         local.map_or(end, |it| nanoseconds(it, zone))
     }
 
-    /// The time that a stored `user_data_32` stands for.
-    #[must_use]
-    pub fn stated_time(&self, second: u32, booked_at: TimestampNs) -> TimestampNs {
+    /// The time that a stored day stands for.
+    fn stated_time(&self, day: AccountingDay, booked_at: TimestampNs) -> TimestampNs {
+        let second = day.last_second();
         TimestampNs(self.locate(|zone| self.stated_end(second, booked_at, zone).saturating_sub(SECOND_NS)))
     }
 
     /// The accounting date that a transfer states.
     #[must_use]
-    pub fn stated_day(&self, transfer: &Transfer) -> Option<Date> {
-        Some(self.day_at(self.stated_time(stated_second(transfer)?, transfer.timestamp)))
+    pub fn stated_day(&self, transfer: &DatedTransfer) -> Option<Date> {
+        Some(self.day_at(self.stated_time(transfer.day()?, transfer.timestamp)))
     }
 
     /// When a transfer counts in the reports: on its accounting date if that was open when it was first booked.
     ///
     /// Any client can write the fields of a date, so it is this rule that keeps a closed period unchanged.
     #[must_use]
-    pub fn accounting_time(&self, transfer: &Transfer, booked_at: TimestampNs) -> TimestampNs {
-        let Some(stated) = stated_second(transfer).map(|it| self.stated_time(it, booked_at)) else {
+    pub fn accounting_time(&self, transfer: &DatedTransfer, booked_at: TimestampNs) -> TimestampNs {
+        let Some(stated) = transfer.day().map(|it| self.stated_time(it, booked_at)) else {
             return booked_at;
         };
         match self.compliance().period_containing(stated.0) {
@@ -194,8 +194,10 @@ impl AccountingCalendar {
 
     /// A time before which a transfer cannot count, in any zone.
     #[must_use]
-    pub fn earliest_time(transfer: &Transfer, booked_at: TimestampNs) -> u64 {
-        let stated = stated_second(transfer).map_or(u64::MAX, |it| u64::from(it) * SECOND_NS);
+    pub fn earliest_time(transfer: &DatedTransfer, booked_at: TimestampNs) -> u64 {
+        let stated = transfer
+            .day()
+            .map_or(u64::MAX, |it| u64::from(it.last_second()) * SECOND_NS);
         booked_at.0.min(stated.saturating_sub(2 * ZONE_SPREAD_NS))
     }
 }

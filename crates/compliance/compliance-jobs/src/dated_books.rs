@@ -5,14 +5,14 @@
 
 use crate::{AccountingCalendar, ComplianceError, Service, compute, oldest_first};
 use boxed_async::boxed;
-use controls_state::accounting_dates::{CLOSING_MARKER, DATE_MARKER, stated_second};
 use controls_state::compliance::Period;
 use history::Filter;
 use ledger::{
-    Account, AccountId, EVENTS_PER_REQUEST_MAX, LedgerId, RowKind, TimestampNs, Transfer, TransferId,
+    Account, AccountId, AccountingDay, DatedTransfer, EVENTS_PER_REQUEST_MAX, LedgerId, RowKind, TimestampNs,
+    Transfer, TransferId,
 };
 use node::replay::Rebooked;
-use node::{Node, ReadError, TransferRecord};
+use node::{Node, ReadError};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -106,7 +106,7 @@ impl DatedBooks<'_> {
                 if times.is_carried {
                     let ids = list.iter().map(|it| it.transfer.id).collect();
                     let mut records = self.node.transfer_records(ids).await?.into_iter();
-                    list.retain(|it| matches!(records.next(), Some(TransferRecord::Applied(stored, _)) if stored == it.transfer));
+                    list.retain(|it| records.next().and_then(|stored| stored.applied()) == Some(it.transfer));
                 }
                 self.rebooked
                     .extend(list.into_iter().map(|it| (it.transfer.id, it)));
@@ -118,7 +118,7 @@ impl DatedBooks<'_> {
 
     /// When a transfer counts in the reports.
     #[must_use]
-    pub fn accounting_time(&self, transfer: &Transfer) -> TimestampNs {
+    pub fn accounting_time(&self, transfer: &DatedTransfer) -> TimestampNs {
         let rebooked = self.rebooked.get(&transfer.id);
         let booked_at = rebooked.map_or(transfer.timestamp, |it| it.first_booked_at);
         self.calendar.accounting_time(transfer, booked_at)
@@ -128,7 +128,7 @@ impl DatedBooks<'_> {
     ///
     /// # Errors
     /// [`ComplianceError`].
-    pub async fn day_of(&mut self, transfer: &Transfer) -> Result<jiff::civil::Date, ComplianceError> {
+    pub async fn day_of(&mut self, transfer: &DatedTransfer) -> Result<jiff::civil::Date, ComplianceError> {
         self.load(transfer.timestamp, transfer.timestamp).await?;
         Ok(self.calendar.day_at(self.accounting_time(transfer)))
     }
@@ -139,20 +139,23 @@ impl DatedBooks<'_> {
         self.rebooked.contains_key(&id)
     }
 
+    /// The posted transfers whose day has the marker that the query names.
     async fn marked(
         &self,
         mut query: Filter,
-        keeps: impl Fn(&Transfer) -> bool,
-    ) -> Result<Vec<Transfer>, ReadError> {
+        keeps: impl Fn(&DatedTransfer) -> bool,
+    ) -> Result<Vec<DatedTransfer>, ReadError> {
         let mut found = Vec::new();
         loop {
             let page = self.node.all_rows(query).await?;
             for (row, _) in page.items {
+                let transfer = row.dated();
                 if row.kind == RowKind::Applied
-                    && stated_second(&row.transfer).is_some()
-                    && keeps(&row.transfer)
+                    && transfer.day().map(AccountingDay::marker) == Some(query.user_data_64)
+                    && records::is_refundable(&transfer)
+                    && keeps(&transfer)
                 {
-                    budget::list::push(&mut found, row.transfer)?;
+                    budget::list::push(&mut found, transfer)?;
                 }
             }
             query.after = page.next_cursor;
@@ -171,13 +174,13 @@ impl DatedBooks<'_> {
         &mut self,
         ledger: LedgerId,
         cut: TimestampNs,
-    ) -> Result<Vec<Transfer>, ComplianceError> {
+    ) -> Result<Vec<DatedTransfer>, ComplianceError> {
         self.load(cut, cut).await?;
         let period = self.calendar.compliance().period_containing(cut.0);
         let closed_at = period.map(|it| TimestampNs(it.closed.at));
-        let counts = |it: &Transfer| self.accounting_time(it) <= cut;
+        let counts = |it: &DatedTransfer| self.accounting_time(it) <= cut;
         let mut late = Vec::new();
-        for marker in [DATE_MARKER, CLOSING_MARKER] {
+        for marker in AccountingDay::MARKERS {
             let query = Filter {
                 ledger,
                 user_data_64: marker,
@@ -210,10 +213,10 @@ impl DatedBooks<'_> {
     pub async fn closing_entries(
         &mut self,
         ledger: LedgerId,
-    ) -> Result<Vec<(TimestampNs, Transfer)>, ComplianceError> {
+    ) -> Result<Vec<(TimestampNs, DatedTransfer)>, ComplianceError> {
         let query = Filter {
             ledger,
-            user_data_64: CLOSING_MARKER,
+            user_data_64: AccountingDay::CLOSING_MARKER,
             ..oldest_first()
         };
         let mut entries = Vec::new();

@@ -143,8 +143,11 @@ impl Service {
         let mut books = self.dated_books(calendar.clone());
         let mut accounts = books.redate(stored, LedgerId(0), TimestampNs(cutoff - 1)).await?;
         let marked = books.closing_entries(LedgerId(0)).await?.into_iter();
-        let mut closing_entries =
-            Vec::from_iter(marked.filter(|(time, _)| time.0 < cutoff).map(|(_, it)| it));
+        let mut closing_entries = Vec::from_iter(
+            marked
+                .filter(|(time, _)| time.0 < cutoff)
+                .map(|(_, it)| it.transfer),
+        );
         closing_entries.sort_unstable_by_key(|it| it.id);
         let probe_ledger = self.probe_ledger;
         let figures = compute(move || {

@@ -1,37 +1,13 @@
-//! The stored form of an accounting date, and the end of the proposals whose date a close overtakes.
-//!
-//! A dated transfer has a marker in `user_data_64`, and in `user_data_32` the last second of its day in the bank's zone.
+//! The calendar day of a stored accounting date, and the end of the proposals whose date a close overtakes.
 
 use crate::{Controls, Proposal, ProposalStatus, SECOND_NS};
-use ledger::{TimestampNs, Transfer, TransferFlags};
+use ledger::{AccountingDay, Events, TimestampNs};
 use std::sync::Arc;
-
-/// The `user_data_64` of a dated transfer.
-pub const DATE_MARKER: u64 = u64::from_be_bytes(*b"\xffACCDATE");
-/// The `user_data_64` of a dated transfer that closes a year.
-pub const CLOSING_MARKER: u64 = u64::from_be_bytes(*b"\xffACCCLOS");
 
 const HOUR_S: i64 = 3_600;
 const DAY_S: i64 = 24 * HOUR_S;
 /// Every zone's offset is a multiple of this.
 const OFFSET_STEP_S: i64 = 900;
-
-/// The last second of the day that a transfer states, in seconds since the epoch.
-#[must_use]
-#[inline]
-pub fn stated_second(transfer: &Transfer) -> Option<u32> {
-    // An import chooses its own timestamp, and a capture inherits the fields of its hold.
-    let is_dated = matches!(transfer.user_data_64, DATE_MARKER | CLOSING_MARKER)
-        && transfer.user_data_32 != 0
-        && TransferFlags::LINKED.contains(transfer.flags);
-    is_dated.then_some(transfer.user_data_32)
-}
-
-/// Whether a transfer is marked as closing a year.
-#[must_use]
-pub fn is_closing_entry(transfer: &Transfer) -> bool {
-    transfer.user_data_64 == CLOSING_MARKER && stated_second(transfer).is_some()
-}
 
 /// The day that ends with this second in some zone, in days since the epoch.
 ///
@@ -50,8 +26,9 @@ impl Proposal {
     /// Whether it has a transfer that is dated before a cut-off. `utc_offset_s` is that of the bank's zone at the cut-off.
     #[must_use]
     pub fn is_dated_before(&self, cutoff: u64, utc_offset_s: i32) -> bool {
-        let mut stated = self.stored_transfers().iter().filter_map(stated_second);
-        stated.any(|second| {
+        let transfers = self.request.content.transfers().into_iter();
+        let days = transfers.flat_map(Events::all_dated).filter_map(|it| it.day());
+        days.map(AccountingDay::last_second).any(|second| {
             let local_end = |day: i64| (day + 1) * DAY_S - 1 - i64::from(utc_offset_s);
             let end = day_ending_with(second, utc_offset_s).map_or(second.into(), local_end);
             (end.min(second.into()).max(0) as u64) * SECOND_NS < cutoff

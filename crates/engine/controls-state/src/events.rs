@@ -1,22 +1,15 @@
 //! The JSON form of proposed transfers: one array of numbers per transfer, with its encrypted metadata in Base64.
 
 use data_encoding::BASE64;
+use ledger::envelope::metadata_at;
 use ledger::{
-    AccountId, Amount, Code, EncryptedMetadata, EventMetadata, Events, LedgerId, TimestampNs, Transfer,
-    TransferFlags, TransferId,
+    AccountId, Amount, Code, EventMetadata, Events, LedgerId, TimestampNs, Transfer, TransferFlags,
+    TransferId,
 };
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serializer};
 
 type Row = ([u128; 6], u64, [u32; 3], [u16; 2], u64, Option<String>);
-
-/// The metadata of the event at `index`.
-pub(crate) fn metadata_at(events: &Events<Transfer>, index: usize) -> Option<&EncryptedMetadata> {
-    let position = events
-        .metadata
-        .binary_search_by_key(&index, |it| it.index as usize);
-    position.ok().map(|position| &events.metadata[position].sealed)
-}
 
 pub(crate) fn serialize<S: Serializer>(events: &Events<Transfer>, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(events.events.iter().enumerate().map(|(index, it)| -> Row {
@@ -34,7 +27,7 @@ pub(crate) fn serialize<S: Serializer>(events: &Events<Transfer>, serializer: S)
             [it.user_data_32, it.timeout, it.ledger.0],
             [it.code.0, it.flags.bits()],
             it.timestamp.0,
-            metadata_at(events, index).map(|bytes| BASE64.encode(bytes)),
+            metadata_at(&events.metadata, index).map(|bytes| BASE64.encode(bytes)),
         )
     }))
 }

@@ -219,11 +219,14 @@ impl Controls {
         proposal.is_some_and(|it| it.is_payable(now))
     }
 
-    /// Whether a request of exactly these transfers waits for an approver or for a review.
+    /// Whether a request of exactly these transfers, on whichever day, waits for an approver or for a review.
     #[must_use]
     pub fn is_waiting(&self, transfers: &[ledger::Transfer], now: TimestampNs) -> bool {
-        self.proposals()
-            .any(|it| it.stored_transfers() == transfers && it.status(now) == ProposalStatus::Pending)
+        let undated = |it: &ledger::Transfer| ledger::DatedTransfer::new(*it, None).without_marker().transfer;
+        self.proposals().any(|it| {
+            let stored = it.stored_transfers().iter().map(undated);
+            stored.eq(transfers.iter().map(undated)) && it.status(now) == ProposalStatus::Pending
+        })
     }
 
     /// The last number that a proposal has had.

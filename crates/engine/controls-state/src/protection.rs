@@ -2,12 +2,13 @@
 
 use crate::content::{access_difference, is_invitation, is_marker_setting};
 use crate::contract::{Approval, ChangeKind};
-use crate::events::metadata_at;
 use crate::proposals::key_item;
 use crate::{APPROVER, Action, Command, Content, Controls, DAY_NS, Setting};
 use access_state::{Access, Change, ChangeResult};
-use ledger::envelope::{Envelope, Renewal, ciphertext};
-use ledger::{ActorId, Amount, CreateTransferResult, Events, TimestampNs, Transfer, TransferFlags};
+use ledger::envelope::{Envelope, Renewal, ciphertext, metadata_at};
+use ledger::{
+    ActorId, Amount, CreateTransferResult, DatedTransfer, Events, TimestampNs, Transfer, TransferFlags,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -191,15 +192,12 @@ impl ChainSums {
 
 /// Whether two transfers are equal, and so are the transfers to which they are linked. A part of an approved chain
 /// must not pass for the whole.
-fn is_in_same_chain(one: (&[Transfer], usize), other: (&[Transfer], usize)) -> bool {
-    let neighbourhood = |(transfers, index): (&[Transfer], usize)| {
-        let is_linked = |transfer: &Transfer| transfer.flags.contains(TransferFlags::LINKED);
-        let previous = transfers[..index].last().copied().filter(is_linked);
-        let next = transfers
-            .get(index + 1)
-            .copied()
-            .filter(|_| is_linked(&transfers[index]));
-        (previous, transfers[index], next)
+fn is_in_same_chain(one: (&Events<Transfer>, usize), other: (&Events<Transfer>, usize)) -> bool {
+    let neighbourhood = |(transfers, index): (&Events<Transfer>, usize)| {
+        let is_linked = |at: usize| transfers.events[at].flags.contains(TransferFlags::LINKED);
+        let previous = index.checked_sub(1).filter(|at| is_linked(*at));
+        let next = Some(index + 1).filter(|at| *at < transfers.events.len() && is_linked(index));
+        [previous, Some(index), next].map(|at| Some(transfers.dated(at?).without_marker()))
     };
     neighbourhood(one) == neighbourhood(other)
 }
@@ -215,7 +213,7 @@ pub(crate) fn commitment(events: &Events<Transfer>, index: usize) -> Transfer {
             ..*transfer
         };
     }
-    match metadata_at(events, index).and_then(|stored| Envelope::parse(stored).party_change) {
+    match metadata_at(&events.metadata, index).and_then(|stored| Envelope::parse(stored).party_change) {
         Some(change) => change.resolve(transfer),
         None => Transfer {
             amount: Amount(0),
@@ -235,7 +233,7 @@ fn is_probe_round(maker: &str, transfer: &Transfer) -> bool {
 #[inline]
 fn renewal_at(events: &Events<Transfer>, index: usize) -> Option<Renewal> {
     let is_hold = events.events[index].flags.contains(TransferFlags::PENDING);
-    Renewal::of(is_hold.then(|| metadata_at(events, index))?)
+    Renewal::of(is_hold.then(|| metadata_at(&events.metadata, index))?)
 }
 
 impl Controls {
@@ -380,10 +378,10 @@ impl Controls {
         events: &Events<Transfer>,
         index: usize,
     ) -> bool {
-        let undated = |transfer: &Transfer| Transfer {
-            flags: transfer.flags - TransferFlags::SCHEDULED,
-            timestamp: TimestampNs(0),
-            ..*transfer
+        let unscheduled = |mut it: DatedTransfer| {
+            it.transfer.flags -= TransferFlags::SCHEDULED;
+            it.transfer.timestamp = TimestampNs(0);
+            it
         };
         let transfer = &events.events[index];
         let matches_plan = |&(id, position): &(u64, usize)| {
@@ -392,10 +390,14 @@ impl Controls {
                 .filter(|it| it.is_payable(now) && u128::from(it.maker) == actor.0)?;
             let plan = proposal.request.content.transfers()?;
             let is_same = match proposal.is_deferred {
-                true => is_in_same_chain((&plan.events, position), (&events.events, index)),
-                false => undated(&plan.events[position]) == undated(transfer),
+                true => is_in_same_chain((plan, position), (events, index)),
+                false => unscheduled(plan.dated(position)) == unscheduled(events.dated(index)),
             };
-            Some(is_same && ciphertext(metadata_at(plan, position)) == ciphertext(metadata_at(events, index)))
+            Some(
+                is_same
+                    && ciphertext(metadata_at(&plan.metadata, position))
+                        == ciphertext(metadata_at(&events.metadata, index)),
+            )
         };
         self.approved_payments.get(&transfer.id).and_then(matches_plan) == Some(true)
     }

@@ -6,6 +6,7 @@
 use crate::compliance::CaseStatus;
 use crate::{Content, Controls, DAY_NS, GuardedCommand, Proposal, ProposalStatus, Reason, Refusal};
 use access_state::Access;
+use ledger::envelope::Envelope;
 use ledger::{ActorId, Events, TimestampNs, Transfer, TransferId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -97,17 +98,28 @@ impl Proposal {
     }
 }
 
+/// Each index with its text and attributes, apart from the day, which a marker may state instead.
+fn other_attributes(transfers: &Events<Transfer>) -> impl Iterator<Item = (u32, Envelope<'_>)> {
+    transfers.metadata.iter().filter_map(|it| {
+        let envelope = Envelope {
+            accounting_day: None,
+            ..it.envelope()
+        };
+        (envelope != Envelope::default()).then_some((it.index, envelope))
+    })
+}
+
 impl Controls {
     /// The maker's latest review of this very request. A finished one is compared as far as it is stored.
     #[must_use]
     pub fn review_of(&self, maker: u64, request: &Events<Transfer>) -> Option<&Arc<Proposal>> {
         let review = self.proposal(*self.reviews.get(&(maker, request.events.first()?.id))?)?;
         let stored = review.request.content.transfers()?;
+        let mut sent = other_attributes(request);
         let is_same = review.transfer_count == request.events.len()
-            && request.events.starts_with(&stored.events)
-            && request.metadata.len() >= stored.metadata.len()
-            && std::iter::zip(&request.metadata, &stored.metadata)
-                .all(|(sent, kept)| sent.index == kept.index && sent.envelope() == kept.envelope());
+            && std::iter::zip(request.all_dated(), stored.all_dated())
+                .all(|(one, other)| one.without_marker() == other.without_marker())
+            && other_attributes(stored).all(|kept| sent.next() == Some(kept));
         is_same.then_some(review)
     }
 

@@ -98,6 +98,7 @@ impl RowGenerator {
             }
             outcome.rows.push(Row {
                 kind: RowKind::Applied,
+                day_attribute: None,
                 transfer: Transfer {
                     id,
                     debit_account_id: account_id(debit),

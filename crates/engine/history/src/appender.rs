@@ -280,6 +280,12 @@ impl Appender {
                 relative_number,
             );
         }
+        if let Some(day) = row.day_attribute
+            && day.marker() != transfer.user_data_64
+        {
+            let key = hasher.key(KeyKind::UserData64, u128::from(day.marker()));
+            table.add_posting(key, relative_number);
+        }
         if transfer.user_data_32 != 0 {
             table.add_posting(
                 hasher.key(KeyKind::UserData32, u128::from(transfer.user_data_32)),

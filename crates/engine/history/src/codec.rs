@@ -3,8 +3,8 @@
 
 use ledger::hot_path::RecordBuffer;
 use ledger::{
-    Account, AccountFlags, AccountId, AccountNumber, Amount, Balances, Code, Control, CreateTransferResult,
-    LedgerId, Row, RowKind, TimestampNs, Transfer, TransferFlags, TransferId,
+    Account, AccountFlags, AccountId, AccountNumber, AccountingDay, Amount, Balances, Code, Control,
+    CreateTransferResult, LedgerId, Row, RowKind, TimestampNs, Transfer, TransferFlags, TransferId,
 };
 
 /// A forward-only reader over a byte slice.
@@ -85,7 +85,7 @@ pub(crate) fn put_varint64(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
-/// One encoded row or account. The longest row has 284 bytes.
+/// One encoded row or account. The longest row has 289 bytes.
 pub(crate) type RecordBytes = RecordBuffer<320>;
 
 /// The location of one encrypted metadata value, called a blob in this crate.
@@ -99,6 +99,8 @@ pub(crate) struct BlobRef {
     pub checksum: u64,
 }
 
+/// In place of the kind: an applied transfer with a day attribute, which ends the row.
+const APPLIED_WITH_DAY: u8 = 3;
 const HAS_PENDING_ID: u8 = 1 << 2;
 const HAS_USER_DATA_128: u8 = 1 << 3;
 const HAS_USER_DATA_64: u8 = 1 << 4;
@@ -181,7 +183,8 @@ pub(crate) fn put_row(out: &mut RecordBytes, row: &Row, blob: Option<BlobRef>) {
         | bit(transfer.user_data_32 != 0, HAS_USER_DATA_32)
         | bit(transfer.timeout != 0, HAS_TIMEOUT)
         | bit(blob.is_some(), HAS_BLOB);
-    out.fixed([row.kind as u8 | presence_bits]);
+    let kind = row.day_attribute.map_or(row.kind as u8, |_| APPLIED_WITH_DAY);
+    out.fixed([kind | presence_bits]);
     if row.kind == RowKind::Applied {
         out.fixed(transfer.id.0.to_le_bytes());
     }
@@ -211,6 +214,16 @@ pub(crate) fn put_row(out: &mut RecordBytes, row: &Row, blob: Option<BlobRef>) {
     if let Some(blob) = blob {
         put_blob(out, blob);
     }
+    if let Some(day) = row.day_attribute {
+        out.fixed(day.last_second().to_le_bytes());
+        out.fixed([u8::from(day.is_closing())]);
+    }
+}
+
+fn take_day(bytes: &mut ByteReader<'_>) -> Option<AccountingDay> {
+    let last_second = u32::from_le_bytes(bytes.take()?);
+    let [is_closing] = bytes.take()?;
+    Some(AccountingDay::new(last_second, is_closing != 0))
 }
 
 /// Reads only the debit and credit accounts of a row. A failed id has neither.
@@ -218,7 +231,7 @@ pub(crate) fn take_row_accounts(bytes: &mut ByteReader<'_>) -> Option<Option<[u3
     let [presence_bits] = bytes.take()?;
     match presence_bits & 3 {
         kind if kind == RowKind::Burnt as u8 => return Some(None),
-        kind if kind == RowKind::Applied as u8 => _ = bytes.u128()?,
+        kind if kind == RowKind::Applied as u8 || kind == APPLIED_WITH_DAY => _ = bytes.u128()?,
         _ => {}
     }
     let (_flags, _code, _ledger) = (bytes.varint64()?, bytes.varint64()?, bytes.varint64()?);
@@ -233,7 +246,7 @@ pub(crate) fn take_row(
 ) -> Option<(Row, Option<BlobRef>)> {
     let [presence_bits] = bytes.take()?;
     let kind = match presence_bits & 3 {
-        0 => RowKind::Applied,
+        0 | APPLIED_WITH_DAY => RowKind::Applied,
         1 => RowKind::Expired,
         2 => RowKind::Burnt,
         _ => return None,
@@ -287,6 +300,10 @@ pub(crate) fn take_row(
     } else {
         None
     };
+    let day_attribute = match presence_bits & 3 {
+        APPLIED_WITH_DAY => Some(take_day(bytes)?),
+        _ => None,
+    };
     Some((
         Row {
             kind,
@@ -295,6 +312,7 @@ pub(crate) fn take_row(
             credit,
             debit_balances,
             credit_balances,
+            day_attribute,
         },
         blob,
     ))
@@ -406,6 +424,7 @@ mod tests {
             credit: AccountNumber(8),
             debit_balances: balances(1),
             credit_balances: balances(2),
+            day_attribute: Some(AccountingDay::new(u32::MAX, true)),
         };
         let blob = Some(BlobRef {
             offset: u64::MAX,

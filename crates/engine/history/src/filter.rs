@@ -29,7 +29,7 @@ pub struct Filter {
     pub account: Option<AccountSide>,
     /// The value to match, or 0 for any.
     pub user_data_128: u128,
-    /// The value to match, or 0 for any.
+    /// The value to match, or 0 for any. A transfer with an accounting day also matches [its marker](ledger::AccountingDay::marker).
     pub user_data_64: u64,
     /// The value to match, or 0 for any.
     pub user_data_32: u32,

@@ -336,7 +336,11 @@ fn row_matches(row: &Row, filter: &Filter) -> bool {
     row.kind != RowKind::Burnt
         && side_matches
         && (filter.user_data_128 == 0 || filter.user_data_128 == transfer.user_data_128)
-        && (filter.user_data_64 == 0 || filter.user_data_64 == transfer.user_data_64)
+        && (filter.user_data_64 == 0
+            || filter.user_data_64 == transfer.user_data_64
+            || row
+                .day_attribute
+                .is_some_and(|day| day.marker() == filter.user_data_64))
         && (filter.user_data_32 == 0 || filter.user_data_32 == transfer.user_data_32)
         && (filter.ledger.0 == 0 || filter.ledger == transfer.ledger)
         && (filter.code.0 == 0 || filter.code == transfer.code)

@@ -132,6 +132,7 @@ mod tests {
             credit: AccountNumber(1),
             debit_balances: Balances::default(),
             credit_balances: Balances::default(),
+            day_attribute: None,
         };
         Outcome {
             rows: vec![row],

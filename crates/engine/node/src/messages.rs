@@ -421,8 +421,8 @@ pub enum TransferRecord {
     Unused,
     /// A scheduled transfer. Its timestamp is its due time.
     Scheduled(Transfer),
-    /// A transfer that was applied, and its row of history.
-    Applied(Transfer, RowNumber),
+    /// A transfer that was applied, its row of history, and the day in its envelope.
+    Applied(Transfer, RowNumber, Option<ledger::AccountingDay>),
     /// A transfer that failed or was cancelled.
     Failed {
         /// Why, if that is known.
@@ -441,8 +441,17 @@ impl TransferRecord {
     #[must_use]
     pub fn transfer(&self) -> Option<&Transfer> {
         match self {
-            Self::Scheduled(transfer) | Self::Applied(transfer, _) => Some(transfer),
+            Self::Scheduled(transfer) | Self::Applied(transfer, ..) => Some(transfer),
             Self::Unused | Self::Failed { .. } => None,
+        }
+    }
+
+    /// The transfer with its accounting day, if it was applied.
+    #[must_use]
+    pub fn applied(&self) -> Option<ledger::DatedTransfer> {
+        match *self {
+            Self::Applied(transfer, _, day) => Some(ledger::DatedTransfer::new(transfer, day)),
+            Self::Unused | Self::Scheduled(_) | Self::Failed { .. } => None,
         }
     }
 
@@ -454,7 +463,7 @@ impl TransferRecord {
             Self::Scheduled(transfer) => TransferState::Scheduled {
                 not_before: transfer.timestamp,
             },
-            Self::Applied(transfer, _) => TransferState::Applied {
+            Self::Applied(transfer, ..) => TransferState::Applied {
                 timestamp: transfer.timestamp,
             },
             Self::Failed {

@@ -10,11 +10,11 @@ use controls_state::compliance::Stamp;
 use controls_state::recovery::Stop;
 use data_encoding::BASE64;
 use ledger::{
-    Account, AccountId, CreateTransferResult, EncryptedMetadata, Events, LedgerDescription, TimestampNs,
-    Transfer, TransferId,
+    Account, AccountId, CreateTransferResult, DatedTransfer, EncryptedMetadata, Events, LedgerDescription,
+    TimestampNs, Transfer, TransferId,
 };
 pub use shards::Origin;
-use shards::codec::{self, enum_codec, struct_codec};
+use shards::codec::{self, DayAttributes, enum_codec, struct_codec};
 use storage::{KeyId, KeyRing};
 
 const PROOF_VERSION: u8 = 1;
@@ -78,20 +78,25 @@ enum_codec! {
 /// A replayed transfer as it is stored, and when it was first booked. The journal stores lists of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rebooked {
-    pub transfer: Transfer,
+    pub transfer: DatedTransfer,
     pub first_booked_at: TimestampNs,
 }
-struct_codec! { Rebooked { transfer, first_booked_at } }
 
 impl Rebooked {
     #[must_use]
     pub fn encode_list(list: &[Self]) -> Vec<u8> {
-        codec::encode(&list.to_vec())
+        let times = Vec::from_iter(list.iter().map(|it| (it.transfer.transfer, it.first_booked_at)));
+        codec::encode(&(times, DayAttributes::from_iter(list.iter().map(|it| it.transfer))))
     }
 
     #[must_use]
     pub fn decode_list(bytes: &[u8]) -> Option<Vec<Self>> {
-        codec::decode(bytes).ok()
+        let (times, days): (Vec<(Transfer, TimestampNs)>, DayAttributes) = codec::decode(bytes).ok()?;
+        let list = times.into_iter().map(|(transfer, first_booked_at)| Self {
+            transfer: days.add_to(transfer),
+            first_booked_at,
+        });
+        Some(list.collect())
     }
 }
 

@@ -220,6 +220,7 @@ mod tests {
             credit: AccountNumber(1),
             debit_balances: debit,
             credit_balances: credit,
+            day_attribute: None,
         }
     }
 

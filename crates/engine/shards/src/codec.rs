@@ -6,6 +6,8 @@
 
 mod ledger_types;
 
+pub use ledger_types::DayAttributes;
+
 use ledger::EncryptedMetadata;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

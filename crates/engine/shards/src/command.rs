@@ -197,8 +197,10 @@ pub struct StepRecord {
     pub accounts: Vec<Account>,
     /// The reservations, voids and copies that it booked. A decided chain has an entry of its own.
     pub transfers: Vec<Transfer>,
+    /// Those of the copies.
+    pub days: codec::DayAttributes,
 }
-struct_codec! { StepRecord { timestamps, accounts, transfers } }
+struct_codec! { StepRecord { timestamps, accounts, transfers, days } }
 
 impl StepRecord {
     /// The record of a step, whose outcome has the number of its timestamps in [`Outcome::elsewhere`].
@@ -215,7 +217,8 @@ impl StepRecord {
         Self {
             timestamps: outcome.elsewhere.unwrap_or(0),
             accounts: outcome.new_accounts.clone(),
-            transfers: booked.map(|row| row.transfer).collect(),
+            transfers: booked.clone().map(|row| row.transfer).collect(),
+            days: booked.map(ledger::Row::dated).collect(),
         }
     }
 }

@@ -100,8 +100,8 @@ pub struct CreateTransaction {
     /// With `pending`: seconds until the hold expires, or 0 for never.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<u32>,
-    /// The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It
-    /// excludes `pending`, and occupies `user_data_64` and `user_data_32`.
+    /// The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. A
+    /// hold only shows it: each capture has a date of its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accounting_date: Option<String>,
     /// Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the
@@ -155,6 +155,9 @@ pub struct CaptureTransaction {
     /// With `false`, the rest stays held for further captures. Default: `true`, which releases it.
     #[serde(rename = "final", skip_serializing_if = "Option::is_none")]
     pub is_final: Option<bool>,
+    /// The day on which the capture counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accounting_date: Option<String>,
     /// Any JSON object of at most 4096 bytes. Stored encrypted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,

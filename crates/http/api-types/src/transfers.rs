@@ -263,6 +263,10 @@ pub struct NewTransfer {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<Timestamp>")]
     pub not_before: Option<Decimal>,
+    /// The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. A
+    /// hold only shows it. A void, and a scheduled or imported transfer, cannot have one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accounting_date: Option<String>,
     /// For your own reference, such as an order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_data_128: Option<Id>,

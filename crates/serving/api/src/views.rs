@@ -220,7 +220,7 @@ pub fn take_payment_facts(view: &mut VisibleTransfer) -> PaymentFacts {
         inherited_metadata: Some(facts.inherited_metadata).filter(|it| !it.is_empty()),
         incomplete: facts.is_incomplete,
         pooled: facts.is_pooled,
-        closing_entry: controls_state::accounting_dates::is_closing_entry(&view.transfer),
+        closing_entry: view.dated().is_closing_entry(),
         accounting_date: view.accounting_date.map(|day| day.to_string()),
     }
 }

@@ -159,7 +159,7 @@ pub(crate) fn ledger_event(ledger: ledger::LedgerId) -> Event {
 
 #[inline]
 pub(crate) fn transfer_event(
-    transfer: &Transfer,
+    transfer: &ledger::DatedTransfer,
     [debit, credit]: [Option<AccountFacts>; 2],
     now: ledger::TimestampNs,
 ) -> Event {

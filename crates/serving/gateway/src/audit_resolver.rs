@@ -100,7 +100,7 @@ impl SubjectResolver {
             return Ok(false);
         }
         let start = match self.node.transfer_records(vec![TransferId(first)]).await?.pop() {
-            Some(TransferRecord::Applied(it, _)) if has_entry_timestamp(&it) => it.timestamp,
+            Some(TransferRecord::Applied(it, ..)) if has_entry_timestamp(&it) => it.timestamp,
             _ => return Ok(false),
         };
         let end = TimestampNs(start.0 + u64::from(others));

@@ -16,13 +16,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-/// The text that a client sends with a payment.
+/// What a client states about a payment, besides its transfers.
 #[derive(Clone, Debug, Default)]
 pub struct PaymentText {
     /// Its details and its own metadata, in their stored form.
     pub metadata: Option<Arc<StatedPayment>>,
     /// Indexed text, such as an order number.
     pub reference: Option<String>,
+    /// From [`crate::Writes::accounting_day`].
+    pub accounting_day: Option<ledger::AccountingDay>,
 }
 
 /// An event whose metadata belongs to one or two accounts.
@@ -185,7 +187,7 @@ impl Enforcer {
     }
 
     /// Builds a single transfer, or the linked transfers of a transaction. The first one holds the text, which belongs to
-    /// the accounts of all of them, up to a limit. Every leg records the transaction's `id`.
+    /// the accounts of all of them, up to a limit. Every leg records the transaction's `id` and the accounting day.
     ///
     /// # Errors
     /// [`AuthError::Internal`] if a leg's id is not derived from `id`.
@@ -206,11 +208,12 @@ impl Enforcer {
         let refusal = legs
             .first()
             .and_then(|first| self.text_refusal(first, stated.as_deref(), text.reference.as_deref()));
-        let text = self.plain_text(stated.as_deref(), text.reference.clone());
         let attributes = Envelope {
             transaction_id: id,
+            accounting_day: text.accounting_day,
             ..Envelope::default()
         };
+        let text = self.plain_text(stated.as_deref(), text.reference.clone());
         let mut metadata = Vec::new();
         if text != PlainText::default() && !legs.is_empty() {
             let set = self.node.key_set().ok().flatten();
@@ -222,7 +225,7 @@ impl Enforcer {
                 .encrypt_event_text(set.as_deref(), &owners, attributes, text);
             metadata.push(EventMetadata { index: 0, sealed });
         }
-        if id.is_some() {
+        if attributes != Envelope::default() {
             let sealed = attributes.encode();
             let without_text = (0u32..).take(legs.len()).skip(metadata.len());
             metadata.extend(without_text.map(|index| EventMetadata {

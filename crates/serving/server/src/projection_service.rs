@@ -477,6 +477,7 @@ fn update_tables(
         Err(ProjectionError::SchemaVersion { found, known }) if found < known => {
             migrate().and_then(|()| Ok(project()?))
         }
+        Err(ProjectionError::MissingColumns) => migrate().and_then(|()| Ok(project()?)),
         result => Ok(result?),
     }
 }

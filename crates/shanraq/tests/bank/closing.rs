@@ -60,6 +60,14 @@ fn book(bank: &mut Bank, day: &str, accounts: [Account; 2], amount: u64) -> Valu
     entry
 }
 
+/// Captures all of a held transaction on a day of its own.
+pub fn capture(bank: &mut Bank, hold: u128, day: &str) {
+    let body = json!({ "id": bank.id_beside(hold).to_string(), "accounting_date": day });
+    let path = format!("/v1/transactions/{hold}/capture");
+    let (status, response) = bank.admin.request_when_available("POST", &path, &body);
+    assert_eq!(status, 201, "{response}");
+}
+
 pub fn close(bank: &Bank, month: &str) {
     bank.change("POST", "/v1/periods", &json!({ "through": month }));
     eventually(|| bank.get("/v1/periods")["periods"][0]["seal"].is_string());
@@ -110,10 +118,14 @@ fn close_a_year_and_a_month(bank: &mut Bank) {
     book(bank, "2020-03-10", dollars, 1_000);
     let mut closing = entry(bank, "2020-03-31", [fees, retained], 3_000);
     closing["closing_entry"] = true.into();
+    closing["user_data_32"] = 7.into();
     bank.post("/v1/transactions", &closing);
     book(bank, "2020-04-15", [cash, saver], 1_000);
     book(bank, "2020-04-15", [borrower, cash], 800);
-    book(bank, "2020-04-30", [rent, cash], 1_200);
+    let mut hold = entry(bank, "2020-03-31", [rent, cash], 1_200);
+    hold["pending"] = true.into();
+    bank.post("/v1/transactions", &hold);
+    capture(bank, text(&hold["id"]).parse().unwrap(), "2020-04-30");
     let mistake = book(bank, "2020-04-30", [rent, cash], 99);
     let reversal = json!({ "id": bank.id_beside(rent.id).to_string(), "accounting_date": "2020-04-30" });
     let path = format!("/v1/transactions/{}/reversal", text(&mistake["id"]));
@@ -319,10 +331,17 @@ fn an_open_month_keeps_its_dates_and_its_close_checks_codes_zones_and_proposals(
     let rule = r#"forbid (principal in Role::"teller", action in Action::"post", resource) when { context.backdated_days > 5 };"#;
     let policies = format!("{}\n{rule}", text(&bank.get("/v1/access/policies")["policies"]));
     bank.change("PUT", "/v1/access/policies", &json!({ "policies": policies }));
-    for (days, status) in [(3, "200"), (9, "403")] {
+    for (days, status, capture_status) in [(3, "200", "201"), (9, "403", "403")] {
         let day = (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(24 * days))
             .strftime("%F")
             .to_string();
+        let mut hold = entry(bank, &day, [rent, cash], 1);
+        hold["pending"] = true.into();
+        bank.post("/v1/transactions", &hold);
+        let path = format!("/v1/transactions/{}/capture", text(&hold["id"]));
+        let body = json!({ "id": bank.id_beside(rent.id).to_string(), "accounting_date": day });
+        let captured = refusal(&bank.teller.client, "POST", &path, &body);
+        assert!(captured.starts_with(capture_status), "{days}: {captured}");
         let entry = entry(bank, &day, [rent, cash], 1);
         assert!(
             refusal(&bank.teller.client, "POST", "/v1/transactions", &entry).starts_with(status),

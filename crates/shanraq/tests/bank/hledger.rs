@@ -1,6 +1,6 @@
 //! Compares the reports of random histories with those of hledger, on two shards with every control on.
 
-use super::closing::{Account, CHART, EUR, USD, close, lines, open, report, set_chart};
+use super::closing::{Account, CHART, EUR, USD, capture, close, lines, open, report, set_chart};
 use super::model::{Bank, items, text};
 use jiff::ToSpan;
 use jiff::civil::{Date, date};
@@ -45,8 +45,18 @@ impl Books {
             json!({ "account_id": id.to_string(), "ledger": ledger, "side": side, "amount": debit.abs() })
         });
         let id = self.bank.id_beside(accounts[postings[0].0].id);
-        let body = json!({ "id": id.to_string(), "code": 1, "postings": Value::from_iter(rows), "accounting_date": day.to_string(), "closing_entry": is_closing });
+        let mut body = json!({ "id": id.to_string(), "code": 1, "postings": Value::from_iter(rows), "accounting_date": day.to_string(), "closing_entry": is_closing });
+        body["user_data_64"] = self.random.random_range(0..2_u32).into();
+        let is_held = !is_closing && self.random.random_ratio(1, 3);
+        if is_held {
+            body["pending"] = true.into();
+            // Only the capture's date counts.
+            body["accounting_date"] = (day + 2.months()).to_string().into();
+        }
         assert_eq!(self.bank.post("/v1/transactions", &body)["result"], "committed");
+        if is_held {
+            capture(&mut self.bank, id, &day.to_string());
+        }
         self.record(day, accounts, postings, is_closing);
         id
     }

@@ -310,8 +310,13 @@ fn a_closed_period_keeps_its_amounts_and_its_chart() {
         );
     }
     let stored = bank.node.get(&format!("/v1/transactions/{}", accrual.id));
-    let user_data_64 = number(&stored["user_data_64"]) as u64;
-    let user_data_32 = stored["user_data_32"].as_u64().unwrap() as u32;
+    assert_eq!(
+        (&stored["user_data_64"], &stored["user_data_32"]),
+        (&json!("0"), &json!(0))
+    );
+    // A client's own marker passes the gateway, and still cannot change the closed period.
+    let user_data_64 = ledger::AccountingDay::DATE_MARKER;
+    let user_data_32 = (end_of(DAYS[0]) / 1_000_000_000) as u32;
     bank.book(
         Transfer {
             user_data_64,
@@ -321,6 +326,17 @@ fn a_closed_period_keeps_its_amounts_and_its_chart() {
         None,
     );
     assert_eq!(bank.report("income-statement", "from=2020-02-01")["result"], "7");
+    for arguments in [
+        "--id 901 --debit 1 --credit 4 --amount 30 --flag pending --accounting-date 2020-02-01",
+        "--id 902 --pending-id 901 --amount 20 --flag post_pending_transfer --accounting-date 2020-02-02",
+    ] {
+        let output = bank.node.run_ok(&format!("transfer create --json {arguments}"));
+        assert!(output.stdout.contains("created"), "{output:?}");
+    }
+    assert_eq!(
+        bank.report("income-statement", "from=2020-02-01&to=2020-02-02")["result"],
+        "20"
+    );
     bank.node
         .call("PUT", "/v1/chart-of-accounts", &json!({ "accounts": [] }));
     assert_eq!(bank.report("income-statement", "to=2020-01-31"), closed);

@@ -83,6 +83,9 @@ fn sql_totals(environment: &Environment, postgres: &Fixture, prefix: &str) -> (V
         let query = "select concat_ws(' ', ledger.to_number(id), debits_posted, credits_posted) \
                      from ledger.accounts where ledger = 1 and code <> 65535";
         lines.extend(server.sql_in(DATABASE, query).lines().map(str::to_owned));
+        // The other shard has a copy of the capture.
+        let query = "select kind from ledger.transfers t where ledger.accounting_date(t) = '2020-01-31'";
+        assert_eq!(server.sql_in(DATABASE, query), "post", "{directory}");
         let query = own_rows
             .replace("sql\nselect *", "select count(*)")
             .replace("in ('PREFIX')", &format!("{operator} ('{prefix}')"));
@@ -151,7 +154,10 @@ fn book_every_kind(environment: &Environment) {
     for transfer in [
         pay(30, 1, json!({ "flags": ["pending"], "timeout": 1 })),
         pay(31, 20, json!({ "flags": ["pending"] })),
-        resolve(32, 31, "post_pending_transfer", 10),
+        with(
+            resolve(32, 31, "post_pending_transfer", 10),
+            json!({ "accounting_date": "2020-01-31" }),
+        ),
         pay(33, 300, json!({ "flags": ["pending"] })),
         resolve(34, 33, "void_pending_transfer", 300),
         pay(
@@ -198,6 +204,7 @@ fn duckdb_sql_and_the_api_agree_after_kills_and_a_restore() {
             "select user_data_64, user_data_128, credit_credits_posted_high from transfers where ledger = 2",
             "select sum(amount) from transfers where ledger = 2",
             &format!("select count(*) from 'history/transfers/*/*.parquet' t where t::text like '%{NAME}%'"),
+            "select kind, accounting_day_end_s, closing_entry from transfers where accounting_day_end_s is not null",
         ],
     );
     let turnover = results[1].as_array().unwrap().iter();
@@ -236,6 +243,7 @@ fn duckdb_sql_and_the_api_agree_after_kills_and_a_restore() {
     );
     assert_eq!(results[6], Value::Null, "an amount that does not fit is an error");
     assert_eq!(results[7], json!(["0"]));
+    assert_eq!(results[8], json!(["post 1580515199 False"]));
 
     let search = "audit search --json --operation parquetExportEnabled";
     eventually(|| environment.admin.run_ok(search).json() != json!([]));

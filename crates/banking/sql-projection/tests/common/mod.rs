@@ -152,7 +152,8 @@ const TRANSFERS_SQL: &str = "select concat_ws(' ', timestamp_ns, coalesce(ledger
     coalesce(ledger.to_number(pending_id), 0), ledger, code, flags, coalesce(timeout_s, 0), \
     coalesce(ledger.to_number(user_data_128), 0), coalesce(user_data_64, 0), coalesce(user_data_32, 0), \
     debit_debits_pending, debit_debits_posted, debit_credits_pending, debit_credits_posted, \
-    credit_debits_pending, credit_debits_posted, credit_credits_pending, credit_credits_posted) \
+    credit_debits_pending, credit_debits_posted, credit_credits_pending, credit_credits_posted, \
+    coalesce(accounting_day_end_s, 0), coalesce(closing_entry::int, 0)) \
     from ledger.transfers order by timestamp_ns";
 const ACCOUNTS_SQL: &str = "select concat_ws(' ', timestamp_ns, ledger.to_number(id), ledger, code, flags, debits_pending, \
     debits_posted, credits_pending, credits_posted, coalesce(ledger.to_number(user_data_128), 0), \
@@ -221,6 +222,10 @@ impl ExpectedTables {
                         credit.credits_pending,
                         credit.credits_posted
                     ),
+                    match row.dated().day() {
+                        Some(day) => format!("{} {}", day.last_second(), u8::from(day.is_closing())),
+                        None => "0 0".to_owned(),
+                    },
                 ]
                 .join(" ")
             })
@@ -297,7 +302,7 @@ pub struct DraftGenerator {
 impl DraftGenerator {
     pub fn new(seed: u64) -> Self {
         Self {
-            generator: Generator::new(seed, GeneratorConfig::default()),
+            generator: Generator::new(seed, GeneratorConfig::default()).with_accounting_days(),
             expected: ExpectedTables {
                 model: Model {
                     supports_scheduling: true,

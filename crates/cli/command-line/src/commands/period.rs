@@ -250,7 +250,7 @@ pub(super) fn opening_date(remote: &RemoteArgs, day: jiff::civil::Date) -> Resul
         is_closed = end.timestamp().as_nanosecond() < newest.cutoff.0.into();
     }
     Ok(payments::OpeningDate {
-        user_data_64: controls_state::accounting_dates::DATE_MARKER,
+        user_data_64: ledger::AccountingDay::DATE_MARKER,
         user_data_32: last_second,
         is_closed,
     })

@@ -160,6 +160,9 @@ struct CreateTransferArgs {
     /// It reserves no funds until then.
     #[arg(long, value_name = "MOMENT")]
     not_before: Option<String>,
+    /// The day on which it counts in the financial reports, such as 2026-11-30. A pending transfer only shows it.
+    #[arg(long, value_name = "DAY", conflicts_with = "not_before")]
+    accounting_date: Option<jiff::civil::Date>,
     #[command(flatten)]
     details: DetailArgs,
     /// Searchable text of your own, such as an order number.
@@ -180,10 +183,18 @@ pub fn run(args: &TransferArgs) -> Result<bool> {
             let mut remote = args.remote.connect()?;
             let transfer = create.to_transfer(flags, &amount, &args.remote, &mut remote)?;
             if matches!(args.action, Action::Create(_)) {
-                let text = create
-                    .details
-                    .to_metadata_json(create.metadata.as_deref(), create.reference.as_deref())?;
-                return create_transfer(&mut remote, &transfer, text, json);
+                let result = match create.accounting_date {
+                    Some(_) => create_in_rest(&args.remote, &transfer, create.text()?)?,
+                    None => {
+                        let (metadata, reference) = (create.metadata.as_deref(), create.reference.as_deref());
+                        create_in_grpc(
+                            &mut remote,
+                            &transfer,
+                            create.details.to_metadata_json(metadata, reference)?,
+                        )?
+                    }
+                };
+                return print_created(&mut remote, &transfer, result, json);
             }
             print_preview(
                 BooksClient::new(&args.remote)?.preview(&transfer, create.text()?)?,
@@ -257,14 +268,20 @@ fn print_preview(preview: Response<Preview>, json: bool) -> Result<bool> {
     output::print(&[preview.json], json).map(|()| is_accepted)
 }
 
-/// Creates the transfer and prints the result with the booked amount, or the requested amount if nothing was
-/// booked.
-fn create_transfer(
-    remote: &mut GrpcClient,
-    transfer: &Transfer,
-    metadata_json: String,
-    json: bool,
-) -> Result<bool> {
+/// Returns the result as it is printed.
+fn create_in_rest(remote: &RemoteArgs, transfer: &Transfer, text: NewTransfer) -> Result<Value> {
+    let reply = BooksClient::new(remote)?.create(transfer, text)?;
+    let mut value = json!({ "result": reply.result, "timestamp": reply.timestamp });
+    match (reply.refused_by, reply.reason) {
+        (Some(control), _) => value["refused_by"] = json!(control),
+        (None, Some(reason)) => value["reason"] = json!(reason),
+        (None, None) => {}
+    }
+    Ok(value)
+}
+
+/// Like [`create_in_rest`].
+fn create_in_grpc(remote: &mut GrpcClient, transfer: &Transfer, metadata_json: String) -> Result<Value> {
     let request = proto::CreateTransfersRequest {
         transfers: vec![proto::Transfer {
             metadata_json,
@@ -282,10 +299,19 @@ fn create_transfer(
         value["reason"] = json!(reason.name());
     }
     add_refusing_control(&mut value, result.refused_by);
-    if reply.result.is_conflict() {
+    Ok(value)
+}
+
+/// Prints a result with the booked amount, or the requested amount if nothing was booked.
+fn print_created(remote: &mut GrpcClient, transfer: &Transfer, mut value: Value, json: bool) -> Result<bool> {
+    let result = value["result"].as_str().and_then(CreateTransferResult::from_name);
+    if result.is_some_and(CreateTransferResult::is_conflict) {
         value["detail"] = json!("a different transfer is already booked under this id; look it up");
     }
-    let is_booked = ["created", "exists"].contains(&name);
+    let is_booked = matches!(
+        result,
+        Some(CreateTransferResult::Created | CreateTransferResult::Exists)
+    );
     // The result is printed even if these follow-up queries fail.
     if let Ok((amount, ledger)) = amount_and_ledger(remote, transfer, is_booked) {
         value["amount"] = json!(amount.to_string());
@@ -520,12 +546,13 @@ impl CreateTransferArgs {
             .context("--amount")
     }
 
-    /// The details, the reference and the metadata, as a REST request has them.
+    /// The details, the reference, the date and the metadata, as a REST request has them.
     fn text(&self) -> Result<NewTransfer> {
         let metadata = self.metadata.as_deref().map(serde_json::from_str::<Value>);
         Ok(NewTransfer {
             details: self.details.to_details()?,
             reference: self.reference.clone(),
+            accounting_date: self.accounting_date.map(|day| day.to_string()),
             metadata: metadata.transpose().context("--metadata")?,
             ..NewTransfer::default()
         })

@@ -199,6 +199,7 @@ pub(super) fn abort_undecided(chain: &Chain, cut: &Cut, journal: &mut dyn Journa
             timestamps: 1,
             accounts: Vec::new(),
             transfers: Vec::new(),
+            days: Default::default(),
         })),
     });
     journal.append(head.term(), &mut draft)?;

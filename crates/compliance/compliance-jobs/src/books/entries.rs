@@ -40,7 +40,7 @@ pub(super) fn described(
     ancestry: &Ancestry,
 ) -> LedgerEntry {
     let mut entry = bare(account, &options.zone, view);
-    if let Some(day) = calendar.stated_day(&view.row.transfer) {
+    if let Some(day) = calendar.stated_day(&view.row.dated()) {
         entry.backdated_days = (entry.date - day).get_days().clamp(0, u16::MAX.into()) as u16;
     }
     let metadata_of = |view: &TransferView| view.metadata.clone().map(wire::metadata::repaired);

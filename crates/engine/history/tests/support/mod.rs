@@ -145,6 +145,8 @@ impl Model {
             credit: AccountNumber(credit),
             debit_balances: random_balances(random),
             credit_balances: random_balances(random),
+            day_attribute: (kind == RowKind::Applied && transfer.user_data_32 == 1)
+                .then_some(ledger::AccountingDay::new(86_399, transfer.code.0 == 1)),
         }
     }
 
@@ -244,6 +246,9 @@ impl Model {
             order: [Order::NewestFirst, Order::OldestFirst][random.random_range(0..2)],
             ..Filter::default()
         };
+        if for_rows && filter.user_data_64 != 0 && filter.limit == 10 {
+            filter.user_data_64 = ledger::AccountingDay::DATE_MARKER;
+        }
         if for_rows && random.random_range(0..2) == 0 {
             let sides = random.random_range(1..4);
             filter.account = Some(history::AccountSide {
@@ -287,13 +292,14 @@ impl Model {
         Self::paginate(filter, self.rows.len(), |i| {
             let row = &self.rows[i];
             let transfer = &row.transfer;
+            let marker = row.day_attribute.map_or(0, ledger::AccountingDay::marker);
             row.kind != RowKind::Burnt
                 && filter.account.is_none_or(|side| {
                     side.include_debits && row.debit == side.account
                         || side.include_credits && row.credit == side.account
                 })
                 && [0, transfer.user_data_128].contains(&filter.user_data_128)
-                && [0, transfer.user_data_64].contains(&filter.user_data_64)
+                && [0, transfer.user_data_64, marker].contains(&filter.user_data_64)
                 && [0, transfer.user_data_32].contains(&filter.user_data_32)
                 && [0, transfer.ledger.0].contains(&filter.ledger.0)
                 && [0, transfer.code.0].contains(&filter.code.0)

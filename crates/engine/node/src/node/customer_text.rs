@@ -136,14 +136,20 @@ impl Node {
         Ok(())
     }
 
-    /// Rewrites blocks of attributes as headers while a node of the previous release may still read these transfers.
-    pub(super) fn encode_for_every_node(&self, transfers: &mut Events<Transfer>) -> Result<(), SubmitError> {
+    /// Whether new transfers get blocks of attributes, because no node of the previous release can read them any more.
+    #[must_use]
+    pub fn stores_attribute_blocks(&self) -> bool {
         // This shard's rules say nothing about the others, but a ledger adopts the defaults only after all have activated theirs.
-        let reads_blocks = || {
-            self.rules_version() >= ledger::ATTRIBUTES_SINCE
-                && self.inner.shared.controls.load().has_safe_defaults()
-        };
-        match transfers.metadata.is_empty() || reads_blocks() || transfers.rewrite_as_headers() {
+        self.rules_version() >= ledger::ATTRIBUTES_SINCE
+            && self.inner.shared.controls.load().has_safe_defaults()
+    }
+
+    /// Rewrites blocks of attributes as headers, unless the ledger stores blocks.
+    pub(super) fn encode_for_every_node(&self, transfers: &mut Events<Transfer>) -> Result<(), SubmitError> {
+        match transfers.metadata.is_empty()
+            || self.stores_attribute_blocks()
+            || transfers.rewrite_as_headers()
+        {
             true => Ok(()),
             false => Err(SubmitError::LACKS_RULES),
         }

@@ -10,8 +10,8 @@ use boxed_async::boxed;
 use controls_state::{Action, NewProposal, PaymentApproval};
 use journal::{Block, Entry, Results};
 use ledger::{
-    ActorId, CommandBody, CreateTransferResult, EncryptedMetadata, Height, TimestampNs, Transfer,
-    TransferFlags, TransferId,
+    ActorId, CommandBody, CreateTransferResult, DatedTransfer, EncryptedMetadata, Height, TimestampNs,
+    Transfer, TransferFlags, TransferId,
 };
 use state::Command;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -63,7 +63,7 @@ impl Node {
     pub(super) async fn local_failed_transfers(
         &self,
         failed: Vec<(TransferId, TimestampNs)>,
-    ) -> Result<HashMap<TransferId, Transfer>, ReadError> {
+    ) -> Result<HashMap<TransferId, DatedTransfer>, ReadError> {
         let mut search = self.start_search();
         read_blocks(move || search.find_failed_transfers(failed)).await
     }
@@ -276,7 +276,7 @@ impl JournalSearch {
     fn find_failed_transfers(
         &mut self,
         mut failed: Vec<(TransferId, TimestampNs)>,
-    ) -> Result<HashMap<TransferId, Transfer>, ReadError> {
+    ) -> Result<HashMap<TransferId, DatedTransfer>, ReadError> {
         failed.sort_unstable_by_key(|(_, previous_timestamp)| *previous_timestamp);
         let wanted_ids: HashSet<TransferId> = failed.iter().map(|(id, _)| *id).collect();
         let mut found = HashMap::new();
@@ -347,17 +347,22 @@ fn transfers_with_results(entry: &Entry) -> impl Iterator<Item = (&Transfer, Cre
 fn collect_wanted_transfers(
     block: &Block,
     wanted_ids: &HashSet<TransferId>,
-    found: &mut HashMap<TransferId, Transfer>,
+    found: &mut HashMap<TransferId, DatedTransfer>,
 ) {
     for entry in &block.entries {
-        let is_due = matches!(entry.command.ledger_body(), Some(CommandBody::ApplyScheduled(_)));
-        for (transfer, result) in transfers_with_results(entry) {
+        let Some(body @ (CommandBody::CreateTransfers(events) | CommandBody::ApplyScheduled(events))) =
+            entry.command.ledger_body()
+        else {
+            continue;
+        };
+        let is_due = matches!(body, CommandBody::ApplyScheduled(_));
+        for (index, (transfer, result)) in transfers_with_results(entry).enumerate() {
             let uses_id = is_due || result == CreateTransferResult::Created || result.burns_id();
             if uses_id && wanted_ids.contains(&transfer.id) {
-                found.insert(transfer.id, *transfer);
+                found.insert(transfer.id, events.dated(index));
             } else if result == CreateTransferResult::IdAlreadyFailed && wanted_ids.contains(&transfer.id) {
                 // A control's refusal has the same result as the retries that follow it.
-                found.entry(transfer.id).or_insert(*transfer);
+                found.entry(transfer.id).or_insert_with(|| events.dated(index));
             }
         }
     }

@@ -285,7 +285,7 @@ impl Node {
     pub async fn failed_transfers(
         &self,
         failed: Vec<(TransferId, TimestampNs)>,
-    ) -> Result<HashMap<TransferId, Transfer>, ReadError> {
+    ) -> Result<HashMap<TransferId, ledger::DatedTransfer>, ReadError> {
         match self.all_shards() {
             Some(shards) => Box::pin(shards.failed_transfers(failed)).await,
             None => self.local_failed_transfers(failed).await,

@@ -97,7 +97,7 @@ fn to_transfer_record(stored: StoredRow) -> TransferRecord {
             row: stored.number,
             previous_timestamp: stored.row.transfer.timestamp,
         },
-        _ => TransferRecord::Applied(stored.row.transfer, stored.number),
+        _ => TransferRecord::Applied(stored.row.transfer, stored.number, stored.row.day_attribute),
     }
 }
 

@@ -181,7 +181,7 @@ impl Node {
                 let owners = text.owners();
                 let is_same = |stored: &Transfer| accounts_of(stored).iter().all(|id| owners.contains(id));
                 let state = match record {
-                    TransferRecord::Applied(stored, _) if is_same(&stored) => continue,
+                    TransferRecord::Applied(stored, ..) if is_same(&stored) => continue,
                     TransferRecord::Scheduled(stored) if is_same(&stored) => UnbookedState::Scheduled,
                     TransferRecord::Unused => text.state,
                     _ => UnbookedState::Failed,

@@ -9,8 +9,7 @@ use crate::{IdempotencyMarkers, NodeError, Preconditions, Reply, SubmitError};
 use aws_lc_rs::digest::{SHA256, digest};
 use controls_state::compliance::Finding;
 use controls_state::{Action, Content, Exception, GuardedCommand, NewProposal, Reason};
-use ledger::envelope::{Envelope, has_attribute_block};
-use ledger::{ActorId, Archive, EncryptedMetadata, EventMetadata, TimestampNs};
+use ledger::{ActorId, Archive, EventMetadata, Events, TimestampNs, Transfer};
 use state::Command;
 
 /// An actor id beyond 64 bits was never assigned, so it maps to a number that matches no user.
@@ -22,35 +21,37 @@ fn hash_of(content: &Content) -> String {
     storage::hex(digest(&SHA256, &content.encode()).as_ref())
 }
 
-/// The hash of the same request with other stored bytes. Returns `None` if that changes nothing.
-fn hash_with(content: &Content, encode: fn(&[u8]) -> Option<EncryptedMetadata>) -> Option<String> {
-    let original = &content.transfers()?.metadata;
-    let metadata = Vec::from_iter(original.iter().filter_map(|it| {
-        Some(EventMetadata {
-            index: it.index,
-            sealed: encode(&it.sealed)?,
-        })
-    }));
-    if metadata == *original {
+/// The hash of the same request in another stored form. Returns `None` if `rewrite` fails.
+fn hash_with(content: &Content, rewrite: fn(&mut Events<Transfer>) -> bool) -> Option<String> {
+    let mut other = content.transfers().map(|_| content.clone())?;
+    let (Content::Transfers { events, .. } | Content::PaymentFile { events, .. }) = &mut other else {
         return None;
-    }
-    let mut other = content.clone();
-    if let Content::Transfers { events, .. } | Content::PaymentFile { events, .. } = &mut other {
-        events.metadata = metadata;
-    }
-    Some(hash_of(&other))
+    };
+    rewrite(events).then(|| hash_of(&other))
 }
 
 /// The form of a proposal from before rules version 9.
-fn without_attributes(stored: &[u8]) -> Option<EncryptedMetadata> {
-    Envelope::parse(stored).ciphertext.map(Into::into)
+fn without_attributes(transfers: &mut Events<Transfer>) -> bool {
+    if transfers.metadata.is_empty() || !transfers.rewrite_as_headers() {
+        return false;
+    }
+    transfers.metadata.retain(EventMetadata::has_text);
+    for entry in &mut transfers.metadata {
+        entry.sealed = entry.envelope().ciphertext.unwrap_or_default().into();
+    }
+    true
 }
 
-/// A proposal from before an upgrade has headers. One that a restore has kept may have blocks before new requests do.
-fn in_other_encoding(stored: &[u8]) -> Option<EncryptedMetadata> {
-    let envelope = Envelope::parse(stored);
-    let headers = has_attribute_block(stored).then(|| envelope.encode_as_headers());
-    Some(headers.flatten().unwrap_or_else(|| envelope.encode()))
+/// A proposal from before an upgrade has headers and markers. One that a restore has kept may have blocks before new requests do.
+fn in_other_encoding(transfers: &mut Events<Transfer>) -> bool {
+    if transfers.has_attribute_block() {
+        return transfers.rewrite_as_headers();
+    }
+    transfers.rewrite_days(|_, it| it.without_marker());
+    for entry in &mut transfers.metadata {
+        entry.sealed = entry.envelope().encode();
+    }
+    transfers.has_attribute_block()
 }
 
 impl<A: Archive> Sequencer<A> {

@@ -5,10 +5,9 @@ use api::error::ApiError;
 use api::service::state::ApiState;
 use api_types::approvals::{ProposalList, ProposedChange, ProposedTotal, ProposedTransfer, StoredProposal};
 use api_types::values::{Decimal, Uint64};
-use controls_state::accounting_dates::{is_closing_entry, stated_second};
 use controls_state::{Content, Difference, ProposalStatus, Reason};
 use gateway::VisibleProposal;
-use ledger::Transfer;
+use ledger::DatedTransfer;
 use serde_json::Value;
 
 const TRANSFERS_PER_PAGE: usize = 100;
@@ -142,7 +141,7 @@ fn readable(text: &str) -> String {
 }
 
 fn proposed_transfer(
-    (transfer, metadata, reference): (Transfer, Option<Vec<u8>>, Option<String>),
+    (transfer, metadata, reference): (DatedTransfer, Option<Vec<u8>>, Option<String>),
     is_refund: bool,
 ) -> ProposedTransfer {
     ProposedTransfer {
@@ -157,8 +156,10 @@ fn proposed_transfer(
             .iter_names()
             .map(|(name, _)| name.to_lowercase())
             .collect(),
-        accounting_time: stated_second(&transfer).map(|second| Uint64(u64::from(second) * 1_000_000_000)),
-        closing_entry: is_closing_entry(&transfer),
+        accounting_time: transfer
+            .day()
+            .map(|day| Uint64(u64::from(day.last_second()) * 1_000_000_000)),
+        closing_entry: transfer.is_closing_entry(),
         added_amount: None,
         new_total: None,
         refund_of: is_refund.then_some(Decimal(transfer.user_data_128)),

@@ -218,6 +218,7 @@ impl Resolver<'_> {
                 .then(|| serde_json::json!({ "remittance": entry.description }).to_string())
                 .map(|json| Arc::new(StatedPayment::read(json))),
             reference: Some(entry.number.clone()),
+            accounting_day: None,
         };
         let view = JournalFileEntry {
             number: entry.number.clone(),

@@ -9,7 +9,6 @@ use api::service::state::ApiState;
 use api_types::reports::{EntryAuthors, FinancialReport, ReportEntry, ReportKind, ReportParty};
 use api_types::values::{Decimal, Uint64};
 use compliance_jobs::AccountingCalendar;
-use controls_state::accounting_dates::is_closing_entry;
 use controls_state::compliance::default_codes::ReportChart;
 use gateway::{Authors, DatedEntry, ReportCursor};
 use ledger::{TimestampNs, TransferId};
@@ -128,7 +127,7 @@ fn entry_view(
             .totals
             .map(|it| sections::signed(it.debits as i128 - it.credits as i128)),
         refund_of: facts.and_then(|it| it.refund_of).map(|id| Decimal(id.0)),
-        closing_entry: is_closing_entry(transfer),
+        closing_entry: entry.row.dated().is_closing_entry(),
         authors: None,
     }
 }

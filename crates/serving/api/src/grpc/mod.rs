@@ -179,6 +179,7 @@ impl Ledger for Service {
             let text = PaymentText {
                 metadata: stated.map(Arc::new),
                 reference,
+                accounting_day: None,
             };
             let kind_and_count = (RequestKind::Transaction, postings.len());
             let key = self

@@ -164,9 +164,15 @@ async fn create_transfers(
             .resolve_ledgers(call.auth_request(), &mut batch.events, &batch.open_ledgers)
             .await?;
     }
-    let events = state
+    let mut events = state
         .gateway
         .build_payments(batch.events, batch.stated, batch.references);
+    if !batch.dates.is_empty() {
+        let writes = &state.gateway.writes;
+        writes
+            .date_batch(call.auth_request(), &mut events, &batch.dates)
+            .await?;
+    }
     let replies = state
         .gateway
         .writes
@@ -194,15 +200,6 @@ async fn create_transaction(
     let key = state.request_key(&call, &input.headers, kind_and_count).await?;
     if let (false, Some(key)) = (parsed.has_id, &key) {
         parsed.head.id = key.derived_id(0);
-    }
-    if let Some(date) = parsed.accounting_date {
-        Box::pin(state.gateway.writes.set_accounting_date(
-            call.auth_request(),
-            &mut parsed.head,
-            date,
-            parsed.is_closing_entry,
-        ))
-        .await?;
     }
     let (legs, text) = legs_and_text(&state, &call, &mut parsed).await?;
     let reply = state

@@ -9,7 +9,9 @@ use crate::rest::endpoint::Endpoint;
 use crate::rest::input::Input;
 use crate::rest::params;
 use crate::rest::reply::RestResult;
-use crate::rest::transfers::{BOOKED, FollowUpCall, follow_up_response, follow_up_text, take_kind};
+use crate::rest::transfers::{
+    BOOKED, FollowUpCall, follow_up_date, follow_up_response, follow_up_text, take_kind,
+};
 use crate::service::call::Call;
 use crate::service::state::ApiState;
 use api_types::transactions::{AdjustHold, CaptureTransaction, VoidTransaction};
@@ -63,8 +65,10 @@ impl FollowUpCall<'_> {
         change: HoldChange,
         id: Option<Id>,
         text: PaymentText,
+        accounting_date: Option<jiff::civil::Date>,
     ) -> RestResult<Booking> {
-        let follow_up = self.follow_up((&change).into(), id, text).await?;
+        let mut follow_up = self.follow_up((&change).into(), id, text).await?;
+        follow_up.accounting_date = accounting_date;
         let (gateway, request) = (&self.state.gateway, self.call.auth_request());
         let result = match held {
             Held::Transaction => {
@@ -108,7 +112,8 @@ async fn capture(
         is_final: body.is_final != Some(false),
     };
     let text = follow_up_text(&body.details, body.metadata)?;
-    origin.change(held, change, body.id, text).await
+    let date = follow_up_date(body.accounting_date.as_deref())?;
+    origin.change(held, change, body.id, text, date).await
 }
 
 async fn void(
@@ -131,7 +136,7 @@ async fn void(
         prefers_transfer,
     };
     let text = follow_up_text(&body.details, body.metadata)?;
-    origin.change(held, HoldChange::Void, body.id, text).await
+    origin.change(held, HoldChange::Void, body.id, text, None).await
 }
 
 async fn adjust(
@@ -169,7 +174,7 @@ async fn adjust(
         timeout: body.timeout,
     };
     origin
-        .change(held, change, body.id, PaymentText::default())
+        .change(held, change, body.id, PaymentText::default(), None)
         .await
         .map_err(in_terms_of_adjustment)
 }

@@ -75,6 +75,8 @@ pub struct Batch<E> {
     pub stated: Vec<(u32, StatedPayment)>,
     /// For transfers: event index and reference, in ascending index order.
     pub references: Vec<(u32, String)>,
+    /// For transfers: event index and accounting date.
+    pub dates: Vec<(u32, jiff::civil::Date)>,
     /// The transfers whose ledger has yet to be found, or compared with their currency.
     pub open_ledgers: Vec<OpenLedger>,
     /// The indexes of events without an id, in ascending order.
@@ -188,6 +190,7 @@ impl<'a, 'p, const N: usize> FieldReader<'a, 'p, N> {
         Ok(PaymentText {
             metadata: self.stated_payment()?.map(Arc::new),
             reference: self.reference()?,
+            accounting_day: None,
         })
     }
 
@@ -204,18 +207,15 @@ impl<'a, 'p, const N: usize> FieldReader<'a, 'p, N> {
         let Some((value, path)) = self.value("accounting_date") else {
             return Ok(None);
         };
-        if self.hold_timeout()?.is_some()
-            || self.u64("user_data_64")? != 0
-            || self.small_integer("user_data_32", u32::MAX)? != 0
-        {
-            return Err(path.invalid("cannot be combined with `pending`, `user_data_64` or `user_data_32`"));
-        }
         parse_day(&value.string(&path)?, &path).map(Some)
     }
 
     fn is_closing_entry(&self) -> Result<bool, ApiError> {
         match self.value("closing_entry") {
             Some((value, path)) if value.boolean(&path)? => match self.value("accounting_date") {
+                Some(_) if self.hold_timeout()?.is_some() => {
+                    Err(path.invalid("cannot be combined with `pending`"))
+                }
                 Some(_) => Ok(true),
                 None => Err(path.invalid("needs an `accounting_date`")),
             },
@@ -277,6 +277,7 @@ fn parse_batch<'a, const N: usize, E>(
         events: Vec::with_capacity(elements.len()),
         stated: Vec::new(),
         references: Vec::new(),
+        dates: Vec::new(),
         open_ledgers: Vec::new(),
         indexes_without_id: Vec::new(),
     };

@@ -55,6 +55,11 @@ pub(super) async fn legs_and_text(
             leg.timeout = timeout;
         }
     }
+    if let Some(date) = parsed.accounting_date {
+        let writes = &state.gateway.writes;
+        let day = writes.accounting_day(call.auth_request(), legs[0], date, parsed.is_closing_entry);
+        parsed.text.accounting_day = Some(day.await?);
+    }
     Ok((legs, std::mem::take(&mut parsed.text)))
 }
 

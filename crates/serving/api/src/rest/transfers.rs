@@ -107,33 +107,41 @@ fn is_accepted(reply: &TransferReply) -> bool {
     )
 }
 
-/// The transfer in a body, with its ledger, and its text.
+/// The transfer in a body, with its ledger, and its text. It gets `default_id` if it states none.
 async fn transfer_and_text(
     state: &ApiState,
     call: &Call,
     body: &[u8],
+    default_id: TransferId,
 ) -> Result<(Transfer, PaymentText), ApiError> {
-    let parsed = requests::parse_transfer(body)?;
+    let (mut parsed, writes) = (requests::parse_transfer(body)?, &state.gateway.writes);
     let mut transfers = [parsed.transfer];
     if let Some(open) = parsed.open_ledger {
-        let writes = &state.gateway.writes;
         writes
             .resolve_ledgers(call.auth_request(), &mut transfers, &[open])
             .await?;
     }
-    Ok((transfers[0], parsed.text))
+    let [mut transfer] = transfers;
+    if transfer.id.0 == 0 {
+        transfer.id = default_id;
+    }
+    if let Some(date) = parsed.accounting_date {
+        let day = writes.accounting_day(call.auth_request(), transfer, date, false);
+        parsed.text.accounting_day = Some(day.await?);
+    }
+    Ok((transfer, parsed.text))
 }
 
 async fn put_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>) -> RestResult<Booking> {
     let id = TransferId(params::path_id(&input.path_value)?);
     let body = input.read(&state, &call).await?;
-    let (transfer, text) = transfer_and_text(&state, &call, &body.bytes).await?;
-    if ![TransferId(0), id].contains(&transfer.id) {
+    let (transfer, text) = transfer_and_text(&state, &call, &body.bytes, id).await?;
+    if transfer.id != id {
         return Err(
             BodyPath::Key(&BodyPath::Root, "id").invalid("must be omitted, or equal the id in the path")
         );
     }
-    let (gateway, transfer) = (&state.gateway, Transfer { id, ..transfer });
+    let gateway = &state.gateway;
     let events = gateway.build_transaction(None, vec![transfer], &text)?;
     let key = state
         .request_key(&call, &input.headers, (RequestKind::Transfers, 1))
@@ -209,8 +217,14 @@ pub(super) fn follow_up_text(
     let stated = details::stated_payment(typed.texts(), metadata.map(|json| json.0), &BodyPath::Root)?;
     Ok(PaymentText {
         metadata: stated.map(Arc::new),
-        reference: None,
+        ..PaymentText::default()
     })
+}
+
+/// The accounting date of a capture or a reversal.
+pub(super) fn follow_up_date(text: Option<&str>) -> Result<Option<jiff::civil::Date>, ApiError> {
+    let path = BodyPath::Key(&BodyPath::Root, "accounting_date");
+    text.map(|text| requests::parse_day(text, &path)).transpose()
 }
 
 /// A request that acts on an earlier transfer or transaction, before its body is interpreted.
@@ -264,11 +278,10 @@ impl FollowUpCall<'_> {
     }
 
     pub(super) async fn reversal(&self, body: CreateReversal) -> Result<FollowUp, ApiError> {
-        let path = BodyPath::Key(&BodyPath::Root, "accounting_date");
-        let date = body.accounting_date.map(|text| requests::parse_day(&text, &path));
+        let accounting_date = follow_up_date(body.accounting_date.as_deref())?;
         let text = follow_up_text(&body.details, body.metadata)?;
         Ok(FollowUp {
-            accounting_date: date.transpose()?,
+            accounting_date,
             ..self.follow_up(KeyScope::Refund, body.id, text).await?
         })
     }
@@ -385,10 +398,7 @@ fn unused_id() -> u128 {
 
 async fn preview_transfer(state: ApiState, call: Call, mut input: Input<NewTransfer>) -> RestResult<Preview> {
     let body = input.read(&state, &call).await?;
-    let (mut transfer, text) = transfer_and_text(&state, &call, &body.bytes).await?;
-    if transfer.id.0 == 0 {
-        transfer.id.0 = unused_id();
-    }
+    let (transfer, text) = transfer_and_text(&state, &call, &body.bytes, TransferId(unused_id())).await?;
     let chain = state.gateway.build_transaction(None, vec![transfer], &text)?;
     let preview = state
         .gateway
@@ -410,15 +420,6 @@ async fn preview_transaction(
     let mut parsed = requests::parse_transaction(&without_nulls(&body.bytes)?)?;
     if !parsed.has_id {
         parsed.head.id = unused_id();
-    }
-    if let Some(date) = parsed.accounting_date {
-        Box::pin(state.gateway.writes.set_accounting_date(
-            call.auth_request(),
-            &mut parsed.head,
-            date,
-            parsed.is_closing_entry,
-        ))
-        .await?;
     }
     let (legs, text) = legs_and_text(&state, &call, &mut parsed).await?;
     let preview = state

@@ -9,14 +9,14 @@ use controls_state::{
 };
 use data_encoding::BASE64;
 use http::HeaderMap;
-use ledger::Transfer;
-use ledger::envelope::Envelope;
+use ledger::envelope::{Envelope, metadata_at};
+use ledger::{DatedTransfer, Transfer};
 use node::{RequestBody, SubmitError};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A transfer, the JSON text of its metadata, and its reference.
-type TransferWithText = (Transfer, Option<Vec<u8>>, Option<String>);
+type TransferWithText = (DatedTransfer, Option<Vec<u8>>, Option<String>);
 
 /// A proposal as one caller may see it.
 pub struct VisibleProposal {
@@ -266,7 +266,12 @@ impl Controls {
                 Ok(_) if events.events.len() < proposal.transfer_count => false,
                 Ok(permissions) => {
                     self.writes
-                        .authorize_transfer_effects(request.deadline, &permissions, &events.events)
+                        .authorize_transfer_effects(
+                            request.deadline,
+                            &permissions,
+                            &events.events,
+                            &events.metadata,
+                        )
                         .await?
                         .is_allowed
                 }
@@ -290,19 +295,14 @@ impl Controls {
             return Ok(Vec::new());
         };
         let with_metadata = |(index, transfer): (usize, &Transfer)| {
-            let position = events
-                .metadata
-                .binary_search_by_key(&index, |it| it.index as usize);
-            let encrypted = position.ok().map(|position| &*events.metadata[position].sealed);
+            let stored = metadata_at(&events.metadata, index);
+            let encrypted = stored.map(|it| &**it);
             let accounts = crate::HasAccounts::accounts(transfer);
             let (metadata, _) = self.node.read_text(accounts, encrypted)?;
             let (_, reference) = self.node.read_annotations(accounts, encrypted)?;
             let party_change = encrypted.and_then(|it| Envelope::parse(it).party_change);
-            Ok((
-                party_change.map_or(*transfer, |it| it.resolve(transfer)),
-                metadata,
-                reference,
-            ))
+            let effect = party_change.map_or(*transfer, |it| it.resolve(transfer));
+            Ok((DatedTransfer::read(effect, stored), metadata, reference))
         };
         events
             .events

@@ -222,7 +222,7 @@ impl Controls {
             for (record, &(_, first_booked_at)) in
                 self.node.transfer_records(ids).await?.into_iter().zip(booked)
             {
-                if let TransferRecord::Applied(transfer, _) = record
+                if let Some(transfer) = record.applied()
                     && records::is_refundable(&transfer)
                     && transfer.timestamp > first_booked_at
                 {

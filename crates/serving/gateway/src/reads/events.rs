@@ -487,8 +487,8 @@ impl Reads {
         for (cause, _) in &causes {
             match &cause.source {
                 Source::Row(timestamp) => row_times.push(*timestamp),
-                Source::FailedTransfer(transfer, result, _) => {
-                    attempts.push(**transfer);
+                Source::FailedTransfer(transfer, result, stored) => {
+                    attempts.push(ledger::DatedTransfer::read(**transfer, stored.as_ref()));
                     results.push(*result);
                 }
                 _ => {}
@@ -496,7 +496,8 @@ impl Reads {
         }
         let mut rows = self.visible_rows(request, filter, &row_times).await?;
         let shows_attempts = self.shows_attempts(request.deadline, filter, &attempts).await?;
-        self.filter_recorded_results(request.deadline, filter, &attempts, &mut results)
+        let failed = Vec::from_iter(attempts.iter().map(|it| it.transfer));
+        self.filter_recorded_results(request.deadline, filter, &failed, &mut results)
             .await?;
         let (mut failures, mut events) = (shows_attempts.into_iter().zip(results), Vec::new());
         for (cause, cursor) in causes {

@@ -238,7 +238,7 @@ impl<'a> BlockFilter<'a> {
                 CommandBody::CreateTransfers(events) | CommandBody::ApplyScheduled(events),
                 Results::Transfers(results),
             ) => {
-                let visibility = self.transfer_visibility(command, &events.events, results).await?;
+                let visibility = self.transfer_visibility(command, events, results).await?;
                 let mut results = results.clone();
                 self.reads
                     .filter_recorded_results(self.deadline, self.filter, &events.events, &mut results)
@@ -295,12 +295,14 @@ impl<'a> BlockFilter<'a> {
     async fn transfer_visibility(
         &mut self,
         command: &CommandBody,
-        transfers: &[Transfer],
+        transfers: &Events<Transfer>,
         results: &[CreateTransferResult],
     ) -> Result<Vec<Visibility>, AuthError> {
-        let events = || transfers.iter().zip(results);
-        let rejected = events().filter(|(_, result)| **result != CreateTransferResult::Created);
-        let rejected: Vec<Transfer> = rejected.map(|(transfer, _)| *transfer).collect();
+        let events = || transfers.events.iter().zip(results);
+        let rejected = events()
+            .enumerate()
+            .filter(|(_, (_, result))| **result != CreateTransferResult::Created);
+        let rejected = Vec::from_iter(rejected.map(|(index, _)| transfers.dated(index)));
         let mut rejected_visibility = self
             .reads
             .shows_attempts(self.deadline, self.filter, &rejected)

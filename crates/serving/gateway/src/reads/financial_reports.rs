@@ -12,7 +12,8 @@ use evidence::record::SubjectKind;
 use history::{Filter, Order};
 use jiff::civil::Date;
 use ledger::{
-    Account, AccountId, Code, LedgerDescription, LedgerId, TimestampNs, Transfer, TransferFlags, TransferId,
+    Account, AccountId, Code, DatedTransfer, LedgerDescription, LedgerId, TimestampNs, Transfer,
+    TransferFlags, TransferId,
 };
 use node::ReadError;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -95,7 +96,7 @@ impl Movement {
 /// A time, and for each account the transfers that count by then although its stored totals get them later.
 struct Cut {
     time: TimestampNs,
-    late: HashMap<AccountId, Vec<Transfer>>,
+    late: HashMap<AccountId, Vec<DatedTransfer>>,
 }
 
 impl ReportScope {
@@ -282,20 +283,21 @@ impl Reads {
         self.await_read(request.deadline, Box::pin(compare)).await
     }
 
-    /// For each account, the transfers that count at `cut` although its stored totals get them later.
+    /// For each account, the transfers that count at `cut` although its stored totals get them later. A copy from
+    /// another shard has neither its original's time nor its day.
     pub(crate) async fn late_entries(
         &self,
         ledger: LedgerId,
         cut: TimestampNs,
-    ) -> Result<HashMap<AccountId, Vec<Transfer>>, AuthError> {
-        let mut late = HashMap::<AccountId, Vec<Transfer>>::new();
+    ) -> Result<HashMap<AccountId, Vec<DatedTransfer>>, AuthError> {
+        let mut late = HashMap::<AccountId, Vec<DatedTransfer>>::new();
         if cut.0 == 0 {
             return Ok(late);
         }
         for (account, copy) in self.node.late_copies(cut).await? {
             late.entry(account)
                 .or_default()
-                .extend(Some(copy).filter(is_posted));
+                .extend(is_posted(&copy).then_some(DatedTransfer::new(copy, None)));
         }
         for transfer in self.dated_books()?.booked_later(ledger, cut).await? {
             for account in account_ids(&transfer) {
@@ -444,7 +446,7 @@ impl Reads {
         for row in &self.lookup_transfers(request, ids).await?.items {
             days.push((
                 row.transfer.id,
-                self.await_read(request.deadline, books.day_of(&row.transfer))
+                self.await_read(request.deadline, books.day_of(&row.dated()))
                     .await?,
             ));
         }

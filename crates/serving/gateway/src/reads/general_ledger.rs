@@ -10,7 +10,7 @@ use crate::reads::read_filter::ReadFilter;
 use crate::{AuthError, Filtered, Reads, ReportCursor, ReportPage, ReportScope, Request, VisibleTransfer};
 use boxed_async::boxed;
 use compliance_jobs::{DatedBooks, Posted};
-use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer};
+use ledger::{AccountId, DatedTransfer, EVENTS_PER_REQUEST_MAX, TimestampNs};
 use node::AccountEntryFilter;
 use payment_view::Completeness;
 
@@ -39,10 +39,10 @@ struct Listing<'a> {
 /// The transfers of a page.
 #[derive(Default)]
 struct Selection {
-    transfers: Vec<Transfer>,
+    transfers: Vec<DatedTransfer>,
     next: Option<ReportCursor>,
     /// Those that count at the cursor's time, but were on earlier pages.
-    listed: Vec<Transfer>,
+    listed: Vec<DatedTransfer>,
 }
 
 impl Reads {
@@ -146,7 +146,7 @@ impl Listing<'_> {
         };
         let mut all = self.booked_later(ReportScope { to, ..scope }).await?;
         all.append(&mut page.transfers);
-        let time_of = |it: &Transfer| self.books.accounting_time(it);
+        let time_of = |it: &DatedTransfer| self.books.accounting_time(it);
         all.sort_by_cached_key(|it| (time_of(it), it.timestamp, it.id));
         let start = listed_count.min(all.len());
         page.next = match all.get(start + limit).map(time_of) {
@@ -184,14 +184,16 @@ impl Listing<'_> {
             .iter()
             .filter(|it| !it.is_expiry && is_posted(&it.transfer));
         Ok(Selection {
-            transfers: self.within(scope, posted.map(|it| it.transfer).collect()).await?,
+            transfers: self
+                .within(scope, posted.map(VisibleTransfer::dated).collect())
+                .await?,
             next: cursor_after(&rows, |it| it.transfer.timestamp),
             listed: Vec::new(),
         })
     }
 
     /// The transfers that count in the period, but that the index has after it.
-    async fn booked_later(&mut self, scope: ReportScope) -> Result<Vec<Transfer>, AuthError> {
+    async fn booked_later(&mut self, scope: ReportScope) -> Result<Vec<DatedTransfer>, AuthError> {
         let transfers = match scope.account {
             Some(account) => self
                 .reads
@@ -208,27 +210,27 @@ impl Listing<'_> {
     async fn within(
         &self,
         scope: ReportScope,
-        mut transfers: Vec<Transfer>,
-    ) -> Result<Vec<Transfer>, AuthError> {
+        mut transfers: Vec<DatedTransfer>,
+    ) -> Result<Vec<DatedTransfer>, AuthError> {
         // An account's shard holds copies, which are stamped later than their originals.
         let has_copies = scope.account.is_some() && self.reads.node.placement().is_some();
         if has_copies || !self.filter.shows_all_records() {
             for chunk in std::mem::take(&mut transfers).chunks(EVENTS_PER_REQUEST_MAX) {
-                transfers.extend(self.read(chunk).await?.iter().map(|it| it.transfer));
+                transfers.extend(self.read(chunk).await?.iter().map(VisibleTransfer::dated));
             }
         }
         transfers.retain(|it| it.ledger == scope.ledger && self.books.accounting_time(it) >= scope.from);
         Ok(transfers)
     }
 
-    async fn read(&self, transfers: &[Transfer]) -> Result<Vec<VisibleTransfer>, AuthError> {
+    async fn read(&self, transfers: &[DatedTransfer]) -> Result<Vec<VisibleTransfer>, AuthError> {
         let ids = transfers.iter().map(|it| it.id).collect();
         self.reads
             .visible_transfers(self.request, &self.filter, ids)
             .await
     }
 
-    async fn describe(&self, transfers: &[Transfer]) -> Result<Vec<DatedEntry>, AuthError> {
+    async fn describe(&self, transfers: &[DatedTransfer]) -> Result<Vec<DatedEntry>, AuthError> {
         let mut rows = self.read(transfers).await?;
         self.reads
             .add_payment_facts(self.request, &[&self.filter], &mut rows, Completeness::BestEffort)
@@ -242,7 +244,7 @@ impl Listing<'_> {
                 .map(|it| it.code)
         };
         let entries = rows.into_iter().enumerate().map(|(index, row)| DatedEntry {
-            accounting_time: self.books.accounting_time(&row.transfer),
+            accounting_time: self.books.accounting_time(&row.dated()),
             codes: [code(2 * index), code(2 * index + 1)],
             totals: None,
             is_replayed: self.books.is_replayed(row.transfer.id),

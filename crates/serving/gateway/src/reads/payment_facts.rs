@@ -103,8 +103,8 @@ impl Reads {
                 }
             }
             row.facts = Some(Box::new(facts));
-            if controls_state::accounting_dates::stated_second(&row.transfer).is_some() {
-                row.accounting_date = self.accounting_calendar()?.stated_day(&row.transfer);
+            if row.dated().day().is_some() {
+                row.accounting_date = self.accounting_calendar()?.stated_day(&row.dated());
             }
         }
         let opened = Box::pin(self.holders_from_files(request, wanted)).await?;
@@ -217,8 +217,9 @@ impl Reads {
         ancestry: &mut Ancestry,
     ) -> Result<(), AuthError> {
         if filters.iter().any(|it| !it.shows_all_records()) {
-            let ancestors: Vec<Transfer> = ancestry.ancestors().map(|it| it.row.transfer).collect();
-            let accounts = self.transfer_accounts(deadline, &ancestors).await?;
+            let ancestors = Vec::from_iter(ancestry.ancestors().map(|it| it.row.dated()));
+            let transfers: Vec<Transfer> = ancestors.iter().map(|it| it.transfer).collect();
+            let accounts = self.transfer_accounts(deadline, &transfers).await?;
             for (index, ancestor) in ancestors.iter().enumerate() {
                 if filters
                     .iter()

@@ -201,13 +201,13 @@ impl Reads {
         &self,
         request: Request<'_>,
         id: TransferId,
-    ) -> Result<Vec<Transfer>, AuthError> {
+    ) -> Result<Vec<ledger::DatedTransfer>, AuthError> {
         let filter = self.read_filter(request, None)?;
         let legs = self.visible_chain(request, &filter, id).await?;
         let is_whole = !legs.is_empty();
         self.abuse.record_lookup(request.caller, 1, is_whole.into());
         is_whole
-            .then(|| legs.iter().map(|it| it.transfer).collect())
+            .then(|| legs.iter().map(VisibleTransfer::dated).collect())
             .ok_or(AuthError::NotFound("transfer"))
     }
 

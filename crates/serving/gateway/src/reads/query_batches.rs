@@ -173,7 +173,11 @@ impl Reads {
             ledger,
             ..Transfer::default()
         };
-        let debit_event = transfer_event(&debit, [facts, None], self.node.now());
+        let debit_event = transfer_event(
+            &ledger::DatedTransfer::new(debit, None),
+            [facts, None],
+            self.node.now(),
+        );
         let shows_account = [&history_permissions, &schedule_permissions]
             .iter()
             .all(|it| it.allows_all(&account_event, known_fields));

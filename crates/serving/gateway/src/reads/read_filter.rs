@@ -9,7 +9,9 @@ use crate::action::{LOOKUP_ACCOUNTS, LOOKUP_TRANSFERS, Target};
 use crate::authorizer::Permissions;
 use crate::{Action, AuthError, Caller, Reads, Request};
 use foldhash::HashMap;
-use ledger::{Account, AccountId, AccountNumber, Balances, LedgerId, RowKind, Transfer, TransferId};
+use ledger::{
+    Account, AccountId, AccountNumber, Balances, DatedTransfer, LedgerId, RowKind, Transfer, TransferId,
+};
 use node::{TransferRecord, TransferView};
 use std::ops::Deref;
 use std::time::Instant;
@@ -58,6 +60,15 @@ pub struct VisibleTransfer {
     pub accounting_date: Option<jiff::civil::Date>,
     /// It counts hidden rows too, so it must not reach the client.
     pub(crate) number: ledger::RowNumber,
+    day_attribute: Option<ledger::AccountingDay>,
+}
+
+impl VisibleTransfer {
+    /// The transfer with its accounting day.
+    #[must_use]
+    pub fn dated(&self) -> DatedTransfer {
+        DatedTransfer::new(self.transfer, self.day_attribute)
+    }
 }
 
 /// What one caller may read. A part that is `None` allows nothing.
@@ -119,7 +130,11 @@ impl ReadFilter {
             || facts.is_some_and(|facts| allows(self.totals.as_ref(), &facts.read_event(id)))
     }
 
-    pub(crate) fn shows_transfer(&self, transfer: &Transfer, accounts: [Option<AccountFacts>; 2]) -> bool {
+    pub(crate) fn shows_transfer(
+        &self,
+        transfer: &DatedTransfer,
+        accounts: [Option<AccountFacts>; 2],
+    ) -> bool {
         self.shows_all_records()
             || allows(
                 self.records.as_ref(),
@@ -198,7 +213,7 @@ impl Reads {
             let row = view.row;
             let (ids, facts) = (account_ids(&row.transfer), transfer_accounts.for_transfer(index));
             filter
-                .shows_transfer(&row.transfer, facts)
+                .shows_transfer(&row.dated(), facts)
                 .then(|| VisibleTransfer {
                     transfer: row.transfer,
                     is_expiry: row.kind == RowKind::Expired,
@@ -215,6 +230,7 @@ impl Reads {
                     facts: None,
                     accounting_date: None,
                     number: view.number,
+                    day_attribute: row.day_attribute,
                 })
         });
         Ok(visible.collect())
@@ -227,13 +243,14 @@ impl Reads {
         &self,
         deadline: Instant,
         filter: &ReadFilter,
-        attempts: &[Transfer],
+        attempts: &[DatedTransfer],
     ) -> Result<Vec<bool>, AuthError> {
         if filter.shows_all_records() || filter.records.is_none() {
             return Ok(vec![filter.records.is_some(); attempts.len()]);
         }
-        let holds = self.look_up_holds(deadline, attempts).await?;
-        let effects: Vec<Transfer> = attempts
+        let transfers = Vec::from_iter(attempts.iter().map(|it| it.transfer));
+        let holds = self.look_up_holds(deadline, &transfers).await?;
+        let effects: Vec<Transfer> = transfers
             .iter()
             .map(|attempt| holds.effective_transfer(attempt))
             .collect();
@@ -242,7 +259,10 @@ impl Reads {
             let facts = transfer_accounts.for_transfer(index);
             let real_ledgers = facts.into_iter().flatten().map(|facts| LedgerId(facts.ledger));
             let mut ledgers = std::iter::once(effect.ledger).chain(real_ledgers);
-            ledgers.all(|ledger| filter.shows_transfer(&Transfer { ledger, ..*effect }, facts))
+            ledgers.all(|ledger| {
+                let dated = DatedTransfer::new(Transfer { ledger, ..*effect }, attempts[index].day_attribute);
+                filter.shows_transfer(&dated, facts)
+            })
         });
         Ok(shown.collect())
     }
@@ -283,10 +303,11 @@ impl Reads {
             .collect();
         let transfer_accounts = self.transfer_accounts(deadline, &stored).await?;
         let inspected = ids.iter().zip(records).enumerate().map(|(index, (id, record))| {
-            let stored = record.transfer().map(|stored| {
+            let scheduled = || record.transfer().map(|it| DatedTransfer::new(*it, None));
+            let stored = record.applied().or_else(scheduled).map(|stored| {
                 (
-                    *stored,
-                    filter.shows_transfer(stored, transfer_accounts.for_transfer(index)),
+                    stored,
+                    filter.shows_transfer(&stored, transfer_accounts.for_transfer(index)),
                 )
             });
             let transfer_and_visibility = stored.or_else(|| attempts.get(id).copied());
@@ -322,6 +343,6 @@ pub(crate) struct InspectedTransfer {
     pub record: TransferRecord,
     /// `None` if the id is unused, or if it failed and the bounded search of the journal did not find the
     /// transfer.
-    pub transfer: Option<Transfer>,
+    pub transfer: Option<DatedTransfer>,
     pub is_shown: bool,
 }

@@ -113,7 +113,10 @@ impl Reads {
                 .unwrap_or_default();
             for (position, index) in lookup_indexes.into_iter().enumerate() {
                 let (reply, stored) = (&mut replies[index], inspected.get(position));
-                transfers[index] = stored.and_then(|stored| stored.transfer).unwrap_or_default();
+                transfers[index] = stored
+                    .and_then(|stored| stored.transfer)
+                    .unwrap_or_default()
+                    .transfer;
                 let is_hidden = describes_stored(reply) && !stored.is_some_and(|stored| stored.is_shown);
                 if is_hidden && reply.reason.take().is_none() {
                     // Report the first difference that the ledger checks, whichever field really differs.

@@ -5,7 +5,7 @@ use crate::writes::cancelled_payments::companion_id;
 use crate::{AuthError, Filtered, Reads, Request};
 use boxed_async::boxed;
 use evidence::record::SubjectKind;
-use ledger::{AccountId, EVENTS_PER_REQUEST_MAX, TimestampNs, Transfer, TransferFlags, TransferId};
+use ledger::{AccountId, DatedTransfer, EVENTS_PER_REQUEST_MAX, TimestampNs, TransferFlags, TransferId};
 use node::{ScheduledQuery, ScheduledTransferView, TransferRecord, TransferState};
 
 /// One page of the schedule.
@@ -104,8 +104,9 @@ impl Reads {
         let filter = self.read_filter(request, None)?;
         let records = self.transfer_records(request.deadline, ids).await?;
         let stored = records.iter().filter_map(TransferRecord::transfer).copied();
-        let scheduled: Vec<Transfer> = stored
+        let scheduled: Vec<DatedTransfer> = stored
             .filter(|transfer| transfer.flags.contains(TransferFlags::SCHEDULED))
+            .map(|transfer| DatedTransfer::new(transfer, None))
             .collect();
         let visibility = self.shows_attempts(request.deadline, &filter, &scheduled).await?;
         let visible = scheduled.iter().zip(visibility).filter(|(_, is_shown)| *is_shown);
@@ -142,7 +143,7 @@ impl Reads {
             let page = self
                 .await_read(deadline, self.node.scheduled_transfers(scan))
                 .await?;
-            let transfers: Vec<Transfer> = page.items.iter().map(|scheduled| scheduled.transfer).collect();
+            let transfers = Vec::from_iter(page.items.iter().map(|it| DatedTransfer::new(it.transfer, None)));
             let visibility = self.shows_attempts(deadline, &filter, &transfers).await?;
             items.extend(
                 page.items

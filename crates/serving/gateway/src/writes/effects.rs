@@ -9,7 +9,10 @@ use crate::authorizer::{Permissions, SECOND_NS};
 use crate::unfiltered::Holds;
 use crate::{AuthError, Request, Writes};
 use foldhash::{HashMap, HashSet};
-use ledger::{AccountId, Amount, LedgerId, Transfer, TransferFlags as Flags, TransferId};
+use ledger::envelope::metadata_at;
+use ledger::{
+    AccountId, Amount, DatedTransfer, EventMetadata, LedgerId, Transfer, TransferFlags as Flags, TransferId,
+};
 use node::Preconditions;
 use policy::Event;
 use std::borrow::Cow;
@@ -68,11 +71,13 @@ impl Writes {
         !reads_records || (filter.shows_all_records() && filter.shows_all_totals())
     }
 
+    /// `metadata` has the accounting days of the transfers.
     pub(crate) async fn authorize_transfer_effects(
         &self,
         deadline: Instant,
         permissions: &Permissions,
         transfers: &[Transfer],
+        metadata: &[EventMetadata],
     ) -> Result<Decision, AuthError> {
         let mut holds = self.look_up_holds(deadline, transfers).await?;
         let is_unambiguous = holds.unused_ids.is_empty() || holds.add_from_request(transfers);
@@ -105,6 +110,7 @@ impl Writes {
                 self.node.now(),
                 permissions,
                 &effects,
+                metadata,
                 &transfer_accounts,
                 &holds,
             )?,
@@ -127,6 +133,7 @@ fn denied_effects(
     now: ledger::TimestampNs,
     permissions: &Permissions,
     effects: &[Transfer],
+    metadata: &[EventMetadata],
     transfer_accounts: &TransferAccounts,
     holds: &Holds,
 ) -> Result<Vec<usize>, AuthError> {
@@ -144,7 +151,8 @@ fn denied_effects(
             if evaluated.is_multiple_of(DEADLINE_CHECK_INTERVAL) && Instant::now() > deadline {
                 return Err(AuthError::DeadlineExceeded);
             }
-            let event = transfer_event(effect, transfer_accounts.for_transfer(index), now);
+            let dated = DatedTransfer::read(*effect, metadata_at(metadata, index));
+            let event = transfer_event(&dated, transfer_accounts.for_transfer(index), now);
             let released_amount = holds
                 .resolved_by(effect)
                 .map_or(0, |hold| hold.amount.0 - effect.amount.0);

@@ -15,7 +15,7 @@ pub struct FollowUp {
     /// The id of the new transfer or transaction.
     pub id: u128,
     pub text: PaymentText,
-    /// Only a reversal has one.
+    /// Only a capture or a reversal has one.
     pub accounting_date: Option<jiff::civil::Date>,
     /// The value of the `Idempotency-Key` header.
     pub idempotency_key: Option<Vec<u8>>,
@@ -71,7 +71,7 @@ impl Writes {
             id: *id,
             usage: match record {
                 TransferRecord::Unused => IdUsage::Unused,
-                TransferRecord::Scheduled(transfer) | TransferRecord::Applied(transfer, _) => {
+                TransferRecord::Scheduled(transfer) | TransferRecord::Applied(transfer, ..) => {
                     IdUsage::Stored(transfer)
                 }
                 TransferRecord::Failed { reason, .. } => IdUsage::Failed(reason),

@@ -8,7 +8,8 @@ use crate::{
 };
 use boxed_async::boxed;
 use ledger::{
-    Balances, CreateTransferResult, TimestampNs, TransactionOutcome, Transfer, TransferId, TransferReply,
+    AccountingDay, Balances, CreateTransferResult, TimestampNs, TransactionOutcome, Transfer, TransferFlags,
+    TransferId, TransferReply,
 };
 use node::SubmitError;
 use payment_rules::{Chain, Leg, OwnId};
@@ -22,6 +23,8 @@ struct HoldRequest<'a> {
     follow_up: &'a FollowUp,
     /// The ids that its chain can use.
     ids: Vec<TransferId>,
+    /// The accounting day of a capture. It takes none from its hold, which may be much older.
+    day: Option<AccountingDay>,
     now: TimestampNs,
 }
 
@@ -115,9 +118,20 @@ impl Writes {
         let ids = (0..)
             .take(change.id_count(legs.len()))
             .map(|index| TransferId(self.leg_id(follow_up.id, index)));
+        let ids: Vec<TransferId> = ids.collect();
+        let post = Transfer {
+            id: TransferId(self.leg_id(follow_up.id, 0)),
+            flags: TransferFlags::POST_PENDING_TRANSFER,
+            ..Transfer::default()
+        };
+        let day = match follow_up.accounting_date {
+            Some(date) => Some(self.accounting_day(request, post, date, false).await?),
+            None => None,
+        };
         let asked = HoldRequest {
             request,
-            ids: ids.collect(),
+            ids,
+            day,
             legs,
             change,
             follow_up,
@@ -215,14 +229,21 @@ impl Writes {
             envelope.renewal = Some(*mark);
             entry.sealed = envelope.encode();
         }
+        if asked.day.is_some() {
+            // A void has it too, because a retry is recognized by the chain's first transfer.
+            events.set_days(|_, it| asked.day.filter(|_| !it.flags.contains(TransferFlags::PENDING)));
+        }
         Ok(events)
     }
 
     /// The markers of a key must not depend on what else has happened to the payment.
     fn key_of_hold_request(&self, asked: &HoldRequest<'_>) -> Result<Option<RequestKey>, AuthError> {
-        let (kind, timeout) = match asked.change {
+        let (kind, seconds) = match asked.change {
             HoldChange::Adjust { timeout, .. } => (u64::from(timeout.is_some()), *timeout),
-            change => (u64::from(change.is_final()), None),
+            change => (
+                u64::from(change.is_final()),
+                asked.day.map(AccountingDay::last_second),
+            ),
         };
         let Some(mut key) = asked.follow_up.key(asked.request, asked.change.into()) else {
             return Ok(None);
@@ -242,7 +263,7 @@ impl Writes {
                     asked.follow_up,
                     asked.legs[0].id,
                     portion,
-                    (kind, timeout.unwrap_or(0)),
+                    (kind, seconds.unwrap_or(0)),
                 )?
             }
         };
@@ -259,7 +280,7 @@ impl Writes {
             self.authorizer
                 .permissions(&self.node.access(), request.caller, request.action, None)?;
         let decision =
-            Box::pin(self.authorize_transfer_effects(request.deadline, &permissions, totals)).await?;
+            Box::pin(self.authorize_transfer_effects(request.deadline, &permissions, totals, &[])).await?;
         decision
             .is_allowed
             .then_some(())

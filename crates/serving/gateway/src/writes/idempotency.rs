@@ -370,7 +370,7 @@ impl Writes {
     ) -> Result<KeyUsage, AuthError> {
         let first_row = |records: Vec<TransferRecord>| {
             let rows = records.into_iter().filter_map(|record| match record {
-                TransferRecord::Applied(Transfer { timestamp: at, .. }, row)
+                TransferRecord::Applied(Transfer { timestamp: at, .. }, row, _)
                 | TransferRecord::Failed {
                     previous_timestamp: at,
                     row,

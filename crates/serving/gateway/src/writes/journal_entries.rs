@@ -6,10 +6,10 @@
 use crate::action::{CREATE_TRANSACTION, LOOKUP_TRANSFERS};
 use crate::{AuthError, PaymentText, Payments, Request, Writes};
 use boxed_async::boxed;
-use controls_state::accounting_dates::DATE_MARKER;
 use jiff::civil::Date;
 use ledger::{
-    ActorId, Code, CreateTransferResult, Posting, TransactionHead, Transfer, TransferFlags, TransferId,
+    ActorId, Code, CreateTransferResult, DatedTransfer, Events, Posting, TransactionHead, Transfer,
+    TransferFlags, TransferId,
 };
 use node::TransferRecord;
 use payment_rules::posting_totals;
@@ -92,7 +92,7 @@ impl Writes {
             EntryOutcome::Refused(control.map_or(result.name(), |it| it.name()).to_owned())
         };
 
-        let waiting = self.waiting_in_other_requests(&all.events);
+        let waiting = self.waiting_in_other_requests(&all.stored);
         for chain in &chains {
             if let Some(proposal) = waiting.get(&chain.payments.events[0].id) {
                 outcomes[chain.position] = EntryOutcome::Refused(format!(
@@ -153,19 +153,24 @@ impl Writes {
     }
 
     /// The proposal of each transfer that waits in a different request. Its approval would book the version that a file is meant to correct.
-    fn waiting_in_other_requests(&self, transfers: &[Transfer]) -> HashMap<TransferId, u64> {
+    fn waiting_in_other_requests(&self, request: &Events<Transfer>) -> HashMap<TransferId, u64> {
         let (controls, now) = (self.node.controls(), self.node.clock().trusted_now());
-        let open = controls
+        let in_one_form =
+            |it: &Events<Transfer>| Vec::from_iter(it.all_dated().map(DatedTransfer::without_marker));
+        let (requested, mut waiting) = (in_one_form(request), HashMap::new());
+        for proposal in controls
             .proposals()
-            .filter(|it| it.is_open(now) && !it.is_review() && it.stored_transfers() != transfers);
-        let dated = open.flat_map(|proposal| {
-            let dated = proposal
-                .stored_transfers()
-                .iter()
-                .filter(|it| it.user_data_64 == DATE_MARKER);
-            dated.map(|it| (it.id, proposal.id))
-        });
-        dated.collect()
+            .filter(|it| it.is_open(now) && !it.is_review())
+        {
+            let proposed = proposal.request.content.transfers().map(in_one_form);
+            if let Some(proposed) = proposed.filter(|it| *it != requested) {
+                let dated = proposed
+                    .iter()
+                    .filter(|it| it.day().is_some() && !it.is_closing_entry());
+                waiting.extend(dated.map(|it| (it.id, proposal.id)));
+            }
+        }
+        waiting
     }
 
     /// Adds the entry to `chains` if it is ready.
@@ -186,14 +191,15 @@ impl Writes {
             return self.compare_entry(request, ids[attempt], entry).await;
         }
         for id in ids {
-            let mut head = TransactionHead {
-                id,
-                code: CODE,
-                ..TransactionHead::default()
+            let first = Transfer {
+                id: TransferId(self.leg_id(id, 0)),
+                ..Transfer::default()
             };
-            self.set_accounting_date(request, &mut head, entry.date, false)
-                .await?;
-            let legs = match self.legs_of(&head, entry) {
+            let text = PaymentText {
+                accounting_day: Some(self.accounting_day(request, first, entry.date, false).await?),
+                ..entry.text.clone()
+            };
+            let legs = match self.legs_of(id, entry) {
                 Ok(legs) => legs,
                 Err(error) => return Ok(EntryOutcome::Refused(error.to_string())),
             };
@@ -206,7 +212,7 @@ impl Writes {
                 .iter()
                 .any(|it| matches!(it, TransferRecord::Failed { .. }))
             {
-                let payments = self.build_transaction(Some(id), legs, &entry.text)?;
+                let payments = self.build_transaction(Some(id), legs, &text)?;
                 if let Err(error) = payments.require_no_card_number() {
                     return Ok(EntryOutcome::Refused(error.to_string()));
                 }
@@ -223,12 +229,13 @@ impl Writes {
         )))
     }
 
-    fn legs_of(
-        &self,
-        head: &TransactionHead,
-        entry: &JournalEntry,
-    ) -> Result<Vec<Transfer>, ledger::TransactionError> {
-        ledger::split_in_funding_order(head, &entry.postings, |id, index| self.leg_id(id, index))
+    fn legs_of(&self, id: u128, entry: &JournalEntry) -> Result<Vec<Transfer>, ledger::TransactionError> {
+        let head = TransactionHead {
+            id,
+            code: CODE,
+            ..TransactionHead::default()
+        };
+        ledger::split_in_funding_order(&head, &entry.postings, |id, index| self.leg_id(id, index))
     }
 
     /// Compares an entry with the transaction that has its number. Its description and the order of its rows may differ.
@@ -246,15 +253,10 @@ impl Writes {
             .reads
             .whole_chain(lookup, TransferId(self.leg_id(id, 0)))
             .await?;
-        let legs = self.legs_of(
-            &TransactionHead {
-                id,
-                code: CODE,
-                ..TransactionHead::default()
-            },
-            entry,
-        );
-        let is_same = legs.is_ok_and(|legs| posting_totals(&legs) == posting_totals(&stored))
+        let booked = posting_totals(&Vec::from_iter(stored.iter().map(|it| it.transfer)));
+        let is_same = self
+            .legs_of(id, entry)
+            .is_ok_and(|legs| posting_totals(&legs) == booked)
             && self.reads.accounting_calendar()?.stated_day(&stored[0]) == Some(entry.date);
         Ok(match is_same {
             true => EntryOutcome::AlreadyBooked(id),

@@ -350,9 +350,13 @@ impl Writes {
             result => result?,
         };
         let complete_chains = async {
-            match &mut reply {
-                Reply::Accounts(replies) => self.complete_account_chains(write.accounts(), replies).await,
-                Reply::Transfers(replies) => self.complete_transfer_chains(write.transfers(), replies).await,
+            match (&mut reply, &write) {
+                (Reply::Accounts(replies), _) => {
+                    self.complete_account_chains(write.accounts(), replies).await
+                }
+                (Reply::Transfers(replies), Write::Transfers(payments)) => {
+                    self.complete_transfer_chains(&payments.stored, replies).await
+                }
                 _ => Ok(()),
             }
         };
@@ -410,15 +414,15 @@ impl Writes {
         key: Option<&RequestKey>,
         is_refund: bool,
     ) -> Result<TransactionResult, AuthError> {
-        let (transfers, key) = (
-            legs.events.clone(),
+        let (sent, key) = (
+            legs.stored.clone(),
             key.map(|key| (key, RequestKind::Transaction)),
         );
         let (mut replies, restriction) = match self
             .execute_write_with_key(request, Write::Transfers(legs), key, None, is_refund)
             .await?
         {
-            (Reply::Transfers(replies), restriction) if replies.len() == transfers.len() => {
+            (Reply::Transfers(replies), restriction) if replies.len() == sent.events.len() => {
                 (replies, restriction)
             }
             (other, _) => return Err(unexpected_reply(&other)),
@@ -428,7 +432,7 @@ impl Writes {
             // The ledger has already decided, so a failed lookup leaves the client without the outcome.
             true => {
                 let compared = self
-                    .compare_with_stored_transaction(request.deadline, &transfers, &mut replies)
+                    .compare_with_stored_transaction(request.deadline, &sent, &mut replies)
                     .await;
                 compared.map_err(|_| AuthError::ResponseLost)?
             }
@@ -441,7 +445,7 @@ impl Writes {
             *result = results.replies[*index].result;
         }
         Ok(TransactionResult {
-            transfers,
+            transfers: sent.events,
             outcome,
             results,
         })
@@ -453,16 +457,19 @@ impl Writes {
     async fn compare_with_stored_transaction(
         &self,
         deadline: Instant,
-        transfers: &[Transfer],
+        sent: &Events<Transfer>,
         replies: &mut [TransferReply],
     ) -> Result<TransactionOutcome, AuthError> {
+        let transfers = &sent.events[..];
         let ids = transfers.iter().map(|transfer| transfer.id).collect();
         let found = self.await_read(deadline, self.node.transfers(ids)).await?;
-        let stored: HashMap<TransferId, Transfer> = found
+        let stored: HashMap<TransferId, ledger::DatedTransfer> = found
             .iter()
-            .map(|view| (view.row.transfer.id, view.row.transfer))
+            .map(|view| (view.row.transfer.id, view.row.dated()))
             .collect();
-        if let Some((index, result)) = ledger::first_unlike_stored(transfers, |id| stored.get(&id)) {
+        let requested = Vec::from_iter(sent.all_dated());
+        if let Some((index, result)) = ledger::first_unlike_stored(&requested, |id| stored.get(&id).copied())
+        {
             replies[index].result = result;
             return Ok(TransactionOutcome::Refused { index, result });
         }

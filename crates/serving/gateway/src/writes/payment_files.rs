@@ -108,7 +108,7 @@ impl Writes {
                 .permissions(&self.node.access(), request.caller, request.action, None)?;
         let is_allowed = permissions.is_all()
             || self
-                .authorize_transfer_effects(request.deadline, &permissions, transfers)
+                .authorize_transfer_effects(request.deadline, &permissions, transfers, &[])
                 .await?
                 .is_allowed;
         is_allowed

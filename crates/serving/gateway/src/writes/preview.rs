@@ -40,7 +40,7 @@ impl Writes {
             self.authorizer
                 .permissions(&self.node.access(), request.caller, booked_by, None)?;
         if !self
-            .authorize_transfer_effects(deadline, &permissions, &transfers)
+            .authorize_transfer_effects(deadline, &permissions, &transfers, &chain.metadata)
             .await?
             .is_allowed
         {

@@ -3,15 +3,16 @@
 //! The caller must be able to read the refunded transfer, and to book the opposite transfer.
 
 use crate::reads::payment_ids::Route;
+use crate::writes::accounting_dates::invalid_date;
 use crate::writes::follow_up::as_lookup;
 use crate::writes::idempotency::KeyScope;
-use crate::{AuthError, FollowUp, Portion, Request, TransactionResult, Write, Writes};
+use crate::{AuthError, FollowUp, Payments, Portion, Request, TransactionResult, Write, Writes};
 use boxed_async::boxed;
-use ledger::{Amount, TransactionOutcome, Transfer, TransferId};
+use ledger::{AccountingDay, Amount, DatedTransfer, TransactionOutcome, Transfer, TransferId};
 use node::{SubmitError, TransferRecord, TransferView};
 use payment_rules::{Originals, OwnId, Post, PostedLeg, RefundPlan, Refusal, refund_outcome, spare_ids};
 use records::Records;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 fn not_refundable() -> AuthError {
@@ -78,7 +79,7 @@ impl Writes {
             let ids = [refund.id, self.leg_id(refund.id, 0)].map(TransferId);
             let own = self.transfer_records(request.deadline, &ids).await?;
             let is_booked_in_parts = match &own[1] {
-                TransferRecord::Applied(leg, _) => self.reads.is_refund(request, leg).await?,
+                TransferRecord::Applied(leg, ..) => self.reads.is_refund(request, leg).await?,
                 _ => false,
             };
             if own[0] == TransferRecord::Unused || is_booked_in_parts {
@@ -143,7 +144,7 @@ impl Writes {
         }
         let records = self.transfer_records(request.deadline, &ids).await?;
         let ledgers = HashSet::<_>::from_iter(records.iter().filter_map(|record| match record {
-            TransferRecord::Applied(leg, _) => Some(leg.ledger),
+            TransferRecord::Applied(leg, ..) => Some(leg.ledger),
             _ => None,
         }));
         if ledgers.len() < 2 {
@@ -223,36 +224,73 @@ impl Writes {
         Box::pin(self.book_refunds(request, plan, asked)).await
     }
 
+    /// The day of each original's refund, if the request has a date. The reversal of a closing entry is a closing entry too.
+    async fn days_of_refunds(
+        &self,
+        request: Request<'_>,
+        plan: &RefundPlan,
+        follow_up: &FollowUp,
+    ) -> Result<HashMap<TransferId, AccountingDay>, AuthError> {
+        let ids = Vec::from_iter(plan.originals.transfers.iter().map(|it| it.id));
+        let records = self.transfer_records(request.deadline, &ids).await?;
+        let originals = Vec::from_iter(records.iter().filter_map(TransferRecord::applied));
+        let Some(date) = follow_up.accounting_date else {
+            return match originals.iter().any(DatedTransfer::is_closing_entry) {
+                true => Err(invalid_date(
+                    "is needed, because only a dated reversal can undo a closing entry",
+                )),
+                false => Ok(HashMap::new()),
+            };
+        };
+        let last_id = plan.last_posted().id;
+        let last = *originals
+            .iter()
+            .find(|it| it.id == last_id)
+            .ok_or_else(not_refundable)?;
+        self.require_not_before(request, date, &last, plan.ids[0]).await?;
+        let first = Transfer {
+            id: plan.ids[0],
+            ..Transfer::default()
+        };
+        let last_second = self
+            .accounting_day(request, first, date, false)
+            .await?
+            .last_second();
+        let days = originals
+            .iter()
+            .map(|it| (it.id, AccountingDay::new(last_second, it.is_closing_entry())));
+        Ok(days.collect())
+    }
+
     async fn book_refunds(
         &self,
         request: Request<'_>,
-        mut plan: RefundPlan,
+        plan: RefundPlan,
         asked: RefundRequest<'_>,
     ) -> Result<TransactionResult, AuthError> {
         let follow_up = asked.follow_up;
-        if let Some(date) = follow_up.accounting_date {
-            Box::pin(self.require_not_before(request, date, plan.last_posted(), plan.ids[0])).await?;
-            plan.stored_date = Some(Box::pin(self.stored_date(request, date, plan.ids[0])).await?);
-        } else {
-            plan.check_undated()?;
-        }
+        let days = Box::pin(self.days_of_refunds(request, &plan, follow_up)).await?;
+        let build = |transfers: Vec<Transfer>| -> Result<Payments, AuthError> {
+            let mut events = self.build_transaction(plan.transaction, transfers, &follow_up.text)?;
+            events.set_days(|_, refund| days.get(&TransferId(refund.user_data_128)).copied());
+            Ok(events)
+        };
         let mut key = follow_up.key(request, KeyScope::Refund);
         // Once the last hold is settled, a payment no longer shows that the first attempt found one open.
         let mut fingerprint = None;
         if key.is_some() && plan.originals.transfers.iter().any(|it| it.pending_id.0 != 0) {
-            let options = (0, plan.stored_date.unwrap_or(0));
+            let options = (0, days.values().next().map_or(0, |it| it.last_second()));
             fingerprint = Some(self.fingerprint(follow_up, asked.first_leg, asked.portion, options)?);
         }
         if let Some(key) = key.as_mut().filter(|_| plan.originals.is_captured_in_parts) {
             key.marked_request = fingerprint.take();
         } else if let Some(key) = key.as_mut().filter(|_| plan.depends_on_history()) {
-            let requested = self.build_transaction(plan.transaction, plan.as_requested(), &follow_up.text)?;
-            key.marked_request = Some(Box::new(Write::Transfers(requested)));
+            key.marked_request = Some(Box::new(Write::Transfers(build(plan.as_requested())?)));
         }
         loop {
             let history = self.refund_history(request, &plan).await?;
             let transfers = plan.transfers(&history.records, &history.own);
-            let mut events = self.build_transaction(plan.transaction, transfers.clone(), &follow_up.text)?;
+            let mut events = build(transfers.clone())?;
             if history.own[0].is_unused() {
                 events.unused_ids.extend(spare_ids(&history.own, transfers.len()));
                 events
@@ -325,7 +363,7 @@ impl Writes {
         }
         match self.transfer_records(request.deadline, &[id]).await?.pop() {
             Some(TransferRecord::Unused) => Ok(Some(id)),
-            Some(TransferRecord::Applied(other, _)) => match self.reads.is_refund(request, &other).await? {
+            Some(TransferRecord::Applied(other, ..)) => match self.reads.is_refund(request, &other).await? {
                 true => Err(AuthError::FollowUpIdUsed),
                 false => Ok(None),
             },

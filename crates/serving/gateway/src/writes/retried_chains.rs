@@ -7,8 +7,8 @@
 use crate::writes::retried_metadata::{retry_replies, stored_transfers};
 use crate::{AuthError, Writes};
 use ledger::{
-    Account, AccountFlags, AccountId, AccountReply, CreateAccountResult, CreateTransferResult, Transfer,
-    TransferFlags, TransferReply,
+    Account, AccountFlags, AccountId, AccountReply, CreateAccountResult, CreateTransferResult, Events,
+    Transfer, TransferFlags, TransferReply,
 };
 use node::TransferRecord;
 use std::collections::HashMap;
@@ -69,9 +69,10 @@ impl Writes {
     /// reason of a rejected chain.
     pub(crate) async fn complete_transfer_chains(
         &self,
-        transfers: &[Transfer],
+        request: &Events<Transfer>,
         replies: &mut [TransferReply],
     ) -> Result<(), AuthError> {
+        let transfers = &request.events[..];
         let mut chains = chain_ranges(transfers, |transfer| {
             transfer.flags.contains(TransferFlags::LINKED)
         });
@@ -85,11 +86,9 @@ impl Writes {
             .into_iter()
             .zip(self.node.transfer_records(ids).await?)
             .collect();
-        let is_stored = |index: usize| match &records[&index] {
-            TransferRecord::Applied(stored, _) => {
-                ledger::first_difference(&transfers[index], stored, None).is_none()
-            }
-            _ => false,
+        let is_stored = |index: usize| {
+            let stored = records[&index].applied();
+            stored.is_some_and(|it| request.dated(index).first_difference(it).is_none())
         };
         let mut booked_indexes = Vec::new();
         for chain in chains {

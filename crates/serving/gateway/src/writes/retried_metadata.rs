@@ -243,7 +243,8 @@ impl Write {
         !self.metadata().is_empty()
     }
 
-    /// Replaces each text, and drops the transaction's id, on which idempotency markers must not depend.
+    /// Replaces each text, and drops the transaction's id, on which idempotency markers must not depend. An accounting day
+    /// takes the form that it has under earlier rules, if there is one.
     fn with_metadata(&self, encrypted: impl IntoIterator<Item = EncryptedMetadata>) -> Self {
         let mut copy = self.clone();
         if let Self::Accounts(Events { metadata, .. })
@@ -257,6 +258,12 @@ impl Write {
                 .iter_mut()
                 .zip(encrypted)
                 .for_each(|(entry, encrypted)| entry.sealed = encrypted);
+        }
+        if let (Self::Transfers(original), Self::Transfers(copy)) = (self, &mut copy)
+            && original.day_attributes().next().is_some()
+        {
+            copy.stored
+                .rewrite_days(|index, _| original.dated(index).with_marker());
         }
         copy
     }

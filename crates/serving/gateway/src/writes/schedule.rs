@@ -34,7 +34,7 @@ impl Writes {
                 .await?;
             let transfers: Vec<Transfer> = inspected
                 .iter()
-                .map(|it| it.transfer.unwrap_or_default())
+                .map(|it| it.transfer.unwrap_or_default().transfer)
                 .collect();
             let transfer_accounts = self.transfer_accounts(deadline, &transfers).await?;
             let now = self.node.now();

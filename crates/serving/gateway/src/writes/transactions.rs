@@ -48,7 +48,7 @@ impl Writes {
         text: &PaymentText,
         key: Option<&RequestKey>,
     ) -> Result<Option<TransactionResult>, AuthError> {
-        let Some(stored) = self.other_stored_split(request, id, legs).await? else {
+        let Some(stored) = self.other_stored_split(request, id, legs, text).await? else {
             return Ok(None);
         };
         let events = self.build_transaction(Some(id), stored, text)?;
@@ -65,7 +65,7 @@ impl Writes {
         legs: Vec<Transfer>,
         text: &PaymentText,
     ) -> Result<Filtered<Preview>, AuthError> {
-        let stored = self.other_stored_split(request, id, &legs).await?;
+        let stored = self.other_stored_split(request, id, &legs, text).await?;
         let chain = self.build_transaction(Some(id), stored.unwrap_or(legs), text)?;
         self.preview(request, &CREATE_TRANSACTION, chain).await
     }
@@ -77,6 +77,7 @@ impl Writes {
         request: Request<'_>,
         id: u128,
         legs: &[Transfer],
+        text: &PaymentText,
     ) -> Result<Option<Vec<Transfer>>, AuthError> {
         if legs.len() < 2 {
             return Ok(None);
@@ -87,10 +88,15 @@ impl Writes {
             .map(|index| TransferId(self.leg_id(id, index)))
             .collect();
         let records = self.transfer_records(request.deadline, &ids).await?;
-        let applied = records.into_iter().map_while(|record| match record {
-            TransferRecord::Applied(leg, _) => Some(leg),
-            _ => None,
-        });
+        // The legs of a dated request have no marker, and the ledger compares the days.
+        let applied =
+            records
+                .iter()
+                .map_while(TransferRecord::applied)
+                .map(|leg| match text.accounting_day {
+                    Some(_) => leg.without_marker().transfer,
+                    None => leg.transfer,
+                });
         Ok(payment_rules::other_split(legs, applied))
     }
 }

@@ -96,8 +96,13 @@ impl Writes {
             (Permissions::All, _) => true,
             (Permissions::ProbeLedgerOnly, _) if !has_only_probe_ids(write) => false,
             (_, Write::Transfers(events)) => {
-                return Box::pin(self.authorize_transfer_effects(deadline, permissions, &events.events))
-                    .await;
+                return Box::pin(self.authorize_transfer_effects(
+                    deadline,
+                    permissions,
+                    &events.events,
+                    &events.metadata,
+                ))
+                .await;
             }
             (_, Write::Accounts(events)) => events
                 .events
@@ -238,7 +243,7 @@ impl<'a> Admission<'a> {
                 return Err(SubmitError::MemoryFull.into());
             }
         }
-        writes.require_may_mark(self.request, write.transfers())?;
+        writes.require_may_mark(self.request, write)?;
         if !write.accounts().is_empty() {
             self.preconditions
                 .missing_accounts

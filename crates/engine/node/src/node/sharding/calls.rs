@@ -236,7 +236,7 @@ reads! {
     16 => scheduled(account: AccountId, after: Option<(TimestampNs, TransferId)>, limit: u32) -> ScheduledPage;
     17 => lookup_scheduled(ids: Vec<TransferId>) -> Vec<ScheduledTransferView>;
     18 => schedule_authors(accepted: Vec<(TransferId, TimestampNs)>) -> Vec<ActorId>;
-    19 => failed_transfers(failed: Vec<(TransferId, TimestampNs)>) -> Vec<Transfer>;
+    19 => failed_transfers(failed: Vec<(TransferId, TimestampNs)>) -> (Vec<Transfer>, codec::DayAttributes);
     20 => attachment(written_at: TimestampNs) -> EncryptedMetadata;
     21 => preview(actor: ActorId, chain: Events<Transfer>) -> (Vec<TransferReply>, Option<Control>);
     22 => limit_usage(accounts: Vec<AccountId>) -> Vec<Option<super::encoding::Usage>>;

@@ -240,7 +240,7 @@ impl OwnShard<'_> {
 
 fn applied(record: Option<TransferRecord>) -> Result<Transfer, ReadError> {
     match record {
-        Some(TransferRecord::Applied(transfer, _)) => Ok(transfer),
+        Some(TransferRecord::Applied(transfer, ..)) => Ok(transfer),
         _ => Err(ReadError::Unavailable),
     }
 }

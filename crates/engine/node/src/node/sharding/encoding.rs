@@ -170,7 +170,8 @@ impl Codec for TransferRecord {
         match *self {
             Self::Unused => out.push(1),
             Self::Scheduled(transfer) => (2u8, transfer).write(out),
-            Self::Applied(transfer, row) => (3u8, (transfer, row)).write(out),
+            Self::Applied(transfer, row, None) => (3u8, (transfer, row)).write(out),
+            Self::Applied(transfer, row, Some(day)) => (5u8, (transfer, (row, day))).write(out),
             Self::Failed {
                 reason,
                 refused_by,
@@ -184,13 +185,18 @@ impl Codec for TransferRecord {
         Ok(match u8::read(input)? {
             1 => Self::Unused,
             2 => Self::Scheduled(Codec::read(input)?),
-            3 => Self::Applied(Codec::read(input)?, Codec::read(input)?),
+            3 => Self::Applied(Codec::read(input)?, Codec::read(input)?, None),
             4 => Self::Failed {
                 reason: Codec::read(input)?,
                 refused_by: Codec::read(input)?,
                 row: Codec::read(input)?,
                 previous_timestamp: Codec::read(input)?,
             },
+            5 => Self::Applied(
+                Codec::read(input)?,
+                Codec::read(input)?,
+                Some(Codec::read(input)?),
+            ),
             _ => return Err(DecodeError::Invalid("TransferRecord")),
         })
     }

@@ -409,13 +409,10 @@ impl OwnShard<'_> {
     pub(super) async fn failed_transfers(
         self,
         failed: Vec<(TransferId, TimestampNs)>,
-    ) -> Result<Vec<Transfer>, ReadError> {
-        Ok(self
-            .node
-            .local_failed_transfers(failed)
-            .await?
-            .into_values()
-            .collect())
+    ) -> Result<(Vec<Transfer>, shards::codec::DayAttributes), ReadError> {
+        let found = self.node.local_failed_transfers(failed).await?;
+        let transfers = found.values().map(|it| it.transfer).collect();
+        Ok((transfers, found.into_values().collect()))
     }
 
     pub(super) async fn attachment(self, written_at: TimestampNs) -> Result<EncryptedMetadata, ReadError> {

@@ -347,14 +347,13 @@ impl AllShards {
     pub(in crate::node) async fn failed_transfers(
         &self,
         failed: Vec<(TransferId, TimestampNs)>,
-    ) -> Read<HashMap<TransferId, Transfer>> {
+    ) -> Read<HashMap<TransferId, ledger::DatedTransfer>> {
         let parts = self
             .by_owner(&failed, |it| it.0.0, Target::failed_transfers)
             .await?;
         Ok(parts
             .into_iter()
-            .flat_map(|(_, found)| found)
-            .map(|it| (it.id, it))
+            .flat_map(|(_, (found, days))| found.into_iter().map(move |it| (it.id, days.add_to(it))))
             .collect())
     }
 

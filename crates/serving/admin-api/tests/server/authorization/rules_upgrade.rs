@@ -8,7 +8,7 @@ use crate::orders::progress;
 use crate::single_transfers::outcome;
 use crate::transactions::{post, send_with_key, transaction};
 use harness::wait::eventually_async;
-use ledger::{AccountId, ActorId, CommandBody, Height, RULES_FLOOR, RULES_VERSION};
+use ledger::{AccountId, AccountingDay, ActorId, CommandBody, Height, RULES_FLOOR, RULES_VERSION};
 use node::{Node, NodeOptions, RecoverySource, RequestBody};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -46,6 +46,27 @@ fn sale(amount: i32) -> Value {
     sale["reference"] = json!("order-7");
     sale["creditor"] = json!({ "name": PERSON });
     sale
+}
+
+fn dated(id: u32, amount: i32, day: &str) -> Value {
+    let mut entry = transaction(id, &[(1, -amount), (2, amount - 10), (3, 10)]);
+    entry["accounting_date"] = json!(day);
+    entry
+}
+
+/// The day and the amount of each entry that counts in May 2020, sorted.
+async fn entries_of_may(bank: &Bank) -> Vec<String> {
+    let report = bank
+        .read("/v1/financial-reports/general-ledger?ledger=978&from=2020-05-01&to=2020-05-31")
+        .await;
+    let line = |it: &Value| {
+        ["accounting_date", "amount"]
+            .map(|name| it[name].as_str().unwrap())
+            .join(" ")
+    };
+    let mut lines = Vec::from_iter(report["entries"].as_array().unwrap().iter().map(line));
+    lines.sort();
+    lines
 }
 
 /// The rules versions under which attributes were journaled, each with whether they were a block.
@@ -149,10 +170,94 @@ async fn the_repeat_of_an_earlier_proposal_finds_it_and_is_booked_once() {
     let [maker, approver] = enable_approval(&bank).await;
     let send = || bank.post(&maker, "/v1/transactions", sale(2_000));
     let proposal = proposal_of(&send().await);
+    let send_dated = |day: &str| bank.post(&maker, "/v1/transactions", dated(8, 1_500, day));
+    let dated_proposal = proposal_of(&send_dated("2020-05-17").await);
 
     activate_latest_rules(&bank.server.node).await;
     assert_eq!(proposal_of(&send().await), proposal);
     approve(&bank, &approver, &proposal).await.ok();
     assert_eq!(outcome(&send().await), "200 already_committed");
     assert_eq!(progress(&bank, 7).await, "held 2000 0 0 0");
+
+    assert_eq!(proposal_of(&send_dated("2020-05-17").await), dated_proposal);
+    assert_ne!(proposal_of(&send_dated("2020-05-18").await), dated_proposal);
+    approve(&bank, &approver, &dated_proposal).await.ok();
+    assert_eq!(outcome(&send_dated("2020-05-17").await), "200 already_committed");
+    assert_eq!(entries_of_may(&bank).await, ["2020-05-17 10", "2020-05-17 1490"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dated_request_is_booked_once_whichever_rules_have_stored_its_day() {
+    let bank = bank_under_previous_rules().await;
+    let send_earlier = async |day: &str| {
+        let transfer = json!({ "debit_account_id": 1, "credit_account_id": 2, "amount": 5, "ledger": 978, "accounting_date": day });
+        let mut outcomes = Vec::new();
+        for (method, path, body) in [
+            ("POST", "transactions", dated(7, 100, day)),
+            ("PUT", "transfers/20", transfer),
+            (
+                "POST",
+                "transfers/20/reversal",
+                json!({ "id": 21, "accounting_date": day }),
+            ),
+        ] {
+            outcomes.push(outcome(&send_with_key(&bank, method, path, body).await));
+        }
+        outcomes
+    };
+    assert_eq!(
+        send_earlier("2020-05-17").await,
+        ["200 committed", "201 booked", "201 booked"]
+    );
+    let (mut hold, mut with_user_data) = (dated(8, 50, "2020-05-01"), dated(9, 30, "2020-05-19"));
+    hold["pending"] = json!(true);
+    with_user_data["user_data_64"] = json!("42");
+    for body in [&hold, &with_user_data] {
+        assert_eq!(
+            post(&bank, "transactions", body.clone()).await,
+            "400 /accounting_date"
+        );
+    }
+    let (before, earlier_entries) = (bank.read("/v1/transactions/7").await, entries_of_may(&bank).await);
+    assert_eq!(before["user_data_64"], AccountingDay::DATE_MARKER.to_string());
+    assert_eq!(earlier_entries.len(), 4);
+
+    activate_latest_rules(&bank.server.node).await;
+    assert_eq!(
+        send_earlier("2020-05-17").await,
+        ["200 already_committed", "200 booked", "200 booked"]
+    );
+    assert_eq!(send_earlier("2020-05-18").await, ["422 API-0015"; 3]);
+    assert_eq!(bank.read("/v1/transactions/7").await, before);
+
+    let capture = |day: &str| json!({ "id": 10, "amount": 25, "final": false, "accounting_date": day });
+    let other_day = "409 exists_with_different_user_data_32";
+    for (path, body, expected) in [
+        ("transactions", dated(7, 100, "2020-05-18"), other_day),
+        ("transactions", hold.clone(), "200 committed"),
+        ("transactions", hold, "200 already_committed"),
+        ("transactions", with_user_data.clone(), "200 committed"),
+        ("transactions", with_user_data, "200 already_committed"),
+        ("transactions/8/capture", capture("2020-05-20"), "201 booked"),
+        ("transactions/8/capture", capture("2020-05-20"), "200 booked"),
+        ("transactions/8/capture", capture("2020-05-21"), other_day),
+        ("transactions/8/capture", json!({ "id": 11 }), "201 booked"),
+    ] {
+        assert_eq!(post(&bank, path, body.clone()).await, expected, "{path} {body}");
+    }
+    for (id, day, user_data) in [(8, "2020-05-01", "0"), (9, "2020-05-19", "42")] {
+        let leg = bank.read(&format!("/v1/transactions/{id}")).await["transfers"][0].take();
+        assert_eq!(
+            (&leg["accounting_date"], &leg["user_data_64"]),
+            (&json!(day), &json!(user_data))
+        );
+    }
+    // Neither the hold nor its undated capture counts in May.
+    let entries = entries_of_may(&bank).await;
+    assert_eq!(entries[..4], earlier_entries);
+    assert_eq!(
+        entries[4..],
+        ["2020-05-19 10", "2020-05-19 20", "2020-05-20 20", "2020-05-20 5"]
+    );
+    assert_journal_replays(&bank).await;
 }

@@ -12,7 +12,7 @@ use wire::flags;
 pub(super) const FIRST_TEXT_FIELD: usize = 14;
 
 /// Fields of a transfer.
-pub const TRANSFER_FIELDS: [&str; 17 + DETAIL_COUNT] = with_detail_names(&[
+pub const TRANSFER_FIELDS: [&str; 18 + DETAIL_COUNT] = with_detail_names(&[
     "id",
     "debit_account_id",
     "credit_account_id",
@@ -30,6 +30,7 @@ pub const TRANSFER_FIELDS: [&str; 17 + DETAIL_COUNT] = with_detail_names(&[
     "metadata",
     "reference",
     "currency",
+    "accounting_date",
 ]);
 
 /// The body of a request for one transfer.
@@ -38,6 +39,7 @@ pub struct ParsedTransfer {
     /// `id` is 0 if the request has none.
     pub transfer: Transfer,
     pub text: PaymentText,
+    pub accounting_date: Option<jiff::civil::Date>,
     pub open_ledger: Option<OpenLedger>,
 }
 
@@ -70,6 +72,9 @@ fn read_rest_of_transfer(
         .stated
         .extend(fields.stated_payment()?.map(|it| (index, it)));
     batch.references.extend(fields.reference()?.map(|it| (index, it)));
+    batch
+        .dates
+        .extend(fields.accounting_date()?.map(|it| (index, it)));
     Ok(())
 }
 
@@ -97,6 +102,7 @@ pub fn parse_transfer(body: &[u8]) -> Result<ParsedTransfer, ApiError> {
     }
     Ok(ParsedTransfer {
         text: fields.payment_text()?,
+        accounting_date: fields.accounting_date()?,
         open_ledger: open_ledger(&fields, &transfer, 0)?,
         transfer,
     })

@@ -195,6 +195,7 @@ impl MoneyForm for Capture {
             accounts: None,
             transfers: None,
             is_final: None,
+            accounting_date: None,
             metadata: None,
             details: Default::default(),
         };

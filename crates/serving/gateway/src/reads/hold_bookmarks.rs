@@ -5,7 +5,7 @@
 //! that sums them up.
 
 use foldhash::HashMap;
-use ledger::{Amount, TimestampNs, Transfer, TransferId};
+use ledger::{Amount, DatedTransfer, TimestampNs, Transfer, TransferId};
 use node::TransferView;
 use payment_rules::Leg;
 use std::sync::{Mutex, PoisonError};
@@ -81,13 +81,13 @@ impl HoldBookmarks {
 /// Every row of one leg. They have not passed the read filter.
 pub(crate) struct Trail {
     /// The first hold, and then for each renewal the resolution of the previous hold and the new hold.
-    pub rows: Vec<Transfer>,
+    pub rows: Vec<DatedTransfer>,
     /// What has resolved the latest hold.
     pub ending: Option<TransferView>,
 }
 
 impl Trail {
-    pub fn new(first: Transfer) -> Self {
+    pub fn new(first: DatedTransfer) -> Self {
         Self {
             rows: vec![first],
             ending: None,
@@ -99,13 +99,13 @@ impl Trail {
     }
 
     pub fn latest(&self) -> &Transfer {
-        &self.rows[self.rows.len() - 1]
+        &self.rows[self.rows.len() - 1].transfer
     }
 }
 
 #[derive(Default)]
 struct TrailRows {
-    by_first_hold: HashMap<TransferId, Vec<Transfer>>,
+    by_first_hold: HashMap<TransferId, Vec<DatedTransfer>>,
     count: usize,
 }
 
@@ -115,7 +115,7 @@ pub(crate) struct Trails(Mutex<TrailRows>);
 
 impl Trails {
     /// A leg that is not remembered has only its first hold.
-    pub fn find(&self, first_holds: &[Transfer]) -> Vec<Trail> {
+    pub fn find(&self, first_holds: &[DatedTransfer]) -> Vec<Trail> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let trails = first_holds
             .iter()

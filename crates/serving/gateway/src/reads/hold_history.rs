@@ -3,7 +3,7 @@
 use crate::reads::hold_bookmarks::Trail;
 use crate::writes::effects::resolves_hold;
 use crate::{AuthError, Reads};
-use ledger::{RowKind, TimestampNs, Transfer, TransferFlags, TransferId};
+use ledger::{DatedTransfer, RowKind, TimestampNs, Transfer, TransferFlags, TransferId};
 use node::TransferView;
 use payment_rules::Leg;
 use std::time::Instant;
@@ -113,7 +113,7 @@ impl Reads {
         {
             history.leg.resolve(&resolution.row.transfer);
             if let Some(renewal) = renewal {
-                history.leg.renew(renewal);
+                history.leg.renew(renewal.transfer);
             }
             history.resolutions.push(resolution);
             has_changed = true;
@@ -126,21 +126,21 @@ impl Reads {
         &self,
         deadline: Instant,
         hold: TransferId,
-    ) -> Result<Option<(TransferView, Option<Transfer>)>, AuthError> {
+    ) -> Result<Option<(TransferView, Option<DatedTransfer>)>, AuthError> {
         let Some(resolution) = self.await_read(deadline, self.node.hold_resolution(hold)).await? else {
             return Ok(None);
         };
         let renewal = self
             .await_read(deadline, self.node.renewal_after(&resolution.row.transfer))
             .await?;
-        Ok(Some((resolution, renewal.map(|it| it.row.transfer))))
+        Ok(Some((resolution, renewal.map(|it| it.row.dated()))))
     }
 
     /// For each first hold, every row of its leg. Only those that are not remembered are read.
     pub(crate) async fn hold_trails(
         &self,
         deadline: Instant,
-        first_holds: &[Transfer],
+        first_holds: &[DatedTransfer],
     ) -> Result<Vec<Trail>, AuthError> {
         let mut trails = self.hold_bookmarks.trails.find(first_holds);
         let renewed = trails.iter().filter(|it| it.is_renewed());
@@ -156,7 +156,7 @@ impl Reads {
                 && let Some((resolution, renewal)) = self.end_of_hold(deadline, trail.latest().id).await?
             {
                 match renewal {
-                    Some(renewal) => trail.rows.extend([resolution.row.transfer, renewal]),
+                    Some(renewal) => trail.rows.extend([resolution.row.dated(), renewal]),
                     None => trail.ending = Some(resolution),
                 }
             }

@@ -8,7 +8,7 @@ use crate::{AuthError, PaymentSummary, Reads, Request, VisibleTransfer};
 use api_types::payments::PaymentState;
 use boxed_async::boxed;
 use foldhash::HashMap;
-use ledger::{RowKind, TimestampNs, Transfer, TransferFlags, TransferId};
+use ledger::{DatedTransfer, RowKind, TimestampNs, TransferFlags, TransferId};
 use payment_view::Completeness;
 use std::sync::Arc;
 
@@ -29,14 +29,14 @@ struct Order {
 }
 
 /// The steps of a leg, up to the first row that is hidden. They have no refunds yet.
-fn steps_of(trail: &Trail, is_shown: impl Fn(&Transfer) -> bool) -> Vec<Step> {
+fn steps_of(trail: &Trail, is_shown: impl Fn(&DatedTransfer) -> bool) -> Vec<Step> {
     let ending = trail
         .ending
         .iter()
-        .map(|it| (&it.row.transfer, it.row.kind == RowKind::Expired));
-    let rows = trail.rows.iter().map(|it| (it, false)).chain(ending);
+        .map(|it| (it.row.dated(), it.row.kind == RowKind::Expired));
+    let rows = trail.rows.iter().map(|it| (*it, false)).chain(ending);
     let mut steps: Vec<Step> = Vec::new();
-    for (transfer, is_expiry) in rows.take_while(|(it, _)| is_shown(it)) {
+    for (DatedTransfer { transfer, .. }, is_expiry) in rows.take_while(|(it, _)| is_shown(it)) {
         if let Some(hold) = steps
             .last_mut()
             .filter(|it| it.transfer.id == transfer.pending_id)
@@ -44,7 +44,7 @@ fn steps_of(trail: &Trail, is_shown: impl Fn(&Transfer) -> bool) -> Vec<Step> {
             hold.resolved_at = Some(transfer.timestamp);
         }
         steps.push(Step {
-            transfer: *transfer,
+            transfer,
             is_expiry,
             resolved_at: None,
             refunds: None,
@@ -136,7 +136,7 @@ impl Reads {
         {
             self.add_payment_facts(request, &[filter], &mut legs, Completeness::Required)
                 .await?;
-            let holds = Vec::from_iter(legs.iter().map(|it| it.transfer));
+            let holds = Vec::from_iter(legs.iter().map(VisibleTransfer::dated));
             self.steps_of_holds(request, filter, &holds).await?
         } else {
             let payment = self.payment_with_legs(request, filter, legs).await?;
@@ -156,13 +156,16 @@ impl Reads {
         &self,
         request: Request<'_>,
         filter: &ReadFilter,
-        holds: &[Transfer],
+        holds: &[DatedTransfer],
     ) -> Result<Vec<Step>, AuthError> {
         let trails = self.hold_trails(request.deadline, holds).await?;
         // All rows of a leg have the accounts of its first hold.
         let accounts = match filter.shows_all_records() {
             true => TransferAccounts::default(),
-            false => self.transfer_accounts(request.deadline, holds).await?,
+            false => {
+                let holds = Vec::from_iter(holds.iter().map(|it| it.transfer));
+                self.transfer_accounts(request.deadline, &holds).await?
+            }
         };
         let mut steps = Vec::new();
         for (index, trail) in trails.iter().enumerate() {

@@ -759,6 +759,9 @@ type CancelResults struct {
 
 // CaptureTransaction The capture of a held transaction or of one hold. Give at most one of `amount`, `accounts` and `transfers`, or none to capture all that is held.
 type CaptureTransaction struct {
+	// AccountingDate The day on which the capture counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked.
+	AccountingDate string `json:"accounting_date,omitempty,omitzero"`
+
 	// Accounts At least one amount must be above 0. A final capture must list every account for which something is held.
 	Accounts []AccountAmount `json:"accounts,omitzero"`
 
@@ -852,7 +855,7 @@ type CreateReversal struct {
 
 // CreateTransaction A transaction between any number of accounts. Debits must equal credits in every ledger.
 type CreateTransaction struct {
-	// AccountingDate The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`.
+	// AccountingDate The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. A hold only shows it: each capture has a date of its own.
 	AccountingDate string `json:"accounting_date,omitempty,omitzero"`
 
 	// ClosingEntry Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`.
@@ -1113,6 +1116,9 @@ type NewAccountKind string
 
 // NewTransfer A transfer to be created: money moves from the debit account to the credit account.
 type NewTransfer struct {
+	// AccountingDate The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. A hold only shows it. A void, and a scheduled or imported transfer, cannot have one.
+	AccountingDate string `json:"accounting_date,omitempty,omitzero"`
+
 	// Amount In minor units: 1250 for 12.50. With `post_pending_transfer` it is the part of the hold to post, and the rest is released; [FullAmount] posts the whole hold, and the library rejects 0 or an omitted amount. With `void_pending_transfer` it must be 0 or omitted.
 	Amount Uint128 `json:"amount"`
 

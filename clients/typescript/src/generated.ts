@@ -122,6 +122,8 @@ export interface components {
       timestamp?: bigint;
       /** @description The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then. Nanoseconds since 1970, or RFC 3339. */
       not_before?: bigint | Date;
+      /** @description The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. A hold only shows it. A void, and a scheduled or imported transfer, cannot have one. */
+      accounting_date?: string;
       /** @description For your own reference, such as an order. */
       user_data_128?: bigint;
       /** @description For your own reference, such as a time. */
@@ -208,7 +210,7 @@ export interface components {
        * @description With `pending`: seconds until the hold expires, or 0 for never.
        */
       timeout?: number;
-      /** @description The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`. */
+      /** @description The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. A hold only shows it: each capture has a date of its own. */
       accounting_date?: string;
       /** @description Whether it moves a year's result to equity, so that fiscal statements leave it out. It needs `accounting_date` and the permission `close_books`. */
       closing_entry?: boolean;
@@ -395,6 +397,8 @@ export interface components {
       transfers?: components["schemas"]["TransferAmount"][];
       /** @description With `false`, the rest stays held for further captures. Default: `true`, which releases it. */
       final?: boolean;
+      /** @description The day on which the capture counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked. */
+      accounting_date?: string;
       /** @description Any JSON object of at most 4096 bytes. Stored encrypted. */
       metadata?: Metadata;
       debtor?: components["schemas"]["Party"];

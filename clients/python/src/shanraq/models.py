@@ -400,6 +400,10 @@ class CaptureTransaction(RequestModel):
     """
     With `false`, the rest stays held for further captures. Default: `true`, which releases it.
     """
+    accounting_date: str | None = None
+    """
+    The day on which the capture counts in the financial reports, such as 2026-11-30. Default: the day on which it is booked.
+    """
     metadata: dict[str, Any] | None = None
     """
     Any JSON object of at most 4096 bytes. Stored encrypted.
@@ -1310,6 +1314,10 @@ class NewTransfer(RequestModel):
     """
     The earliest time at which to apply the transfer; sets the `scheduled` flag. No funds are reserved until then. Nanoseconds since 1970, or RFC 3339.
     """
+    accounting_date: str | None = None
+    """
+    The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. A hold only shows it. A void, and a scheduled or imported transfer, cannot have one.
+    """
     user_data_128: U128 | None = None
     """
     For your own reference, such as an order.
@@ -1414,7 +1422,7 @@ class CreateTransaction(RequestModel):
     """
     accounting_date: str | None = None
     """
-    The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. It excludes `pending`, and occupies `user_data_64` and `user_data_32`.
+    The day on which it counts in the financial reports, such as 2026-11-30. It must not be closed or in the future. A hold only shows it: each capture has a date of its own.
     """
     closing_entry: bool | None = None
     """

@@ -9,9 +9,10 @@ mod tests;
 use crate::format_time;
 use journal::Entry;
 use ledger::{
-    Amount, CommandBody, CreateTransferResult, TimestampNs, Transfer, TransferFlags as Flags, TransferId,
+    AccountingDay, Amount, CommandBody, CreateTransferResult, DatedTransfer, TimestampNs, Transfer,
+    TransferFlags as Flags, TransferId,
 };
-use shards::{Placement, Receipt, ShardId, accounts_of};
+use shards::{Placement, Receipt, ShardId, StepRecord, accounts_of};
 use state::{Command, Results};
 use std::collections::{BTreeMap, BTreeSet};
 use transparency::tree::{Hash, sha256};
@@ -23,6 +24,7 @@ struct Booking {
     id: TransferId,
     /// Covers the other fields that a copy keeps. `None` for an expiry.
     digest: Option<Hash>,
+    day_attribute: Option<AccountingDay>,
     amount: Amount,
     /// Whether the amount depends on a balance, so that the journal has only its maximum.
     is_balancing: bool,
@@ -31,7 +33,8 @@ struct Booking {
 }
 
 impl Booking {
-    fn of(transfer: &Transfer, sent_by: u64) -> Self {
+    fn of(dated: DatedTransfer, sent_by: u64) -> Self {
+        let transfer = &dated.transfer;
         let kept = Transfer {
             amount: Amount(0),
             timeout: 0,
@@ -43,6 +46,7 @@ impl Booking {
         Self {
             id: transfer.id,
             digest: Some(sha256(&[shards::codec::encode(&kept).as_slice()])),
+            day_attribute: dated.day_attribute,
             amount: transfer.amount,
             is_balancing: transfer
                 .flags
@@ -55,6 +59,7 @@ impl Booking {
         Self {
             id,
             digest: None,
+            day_attribute: None,
             amount: Amount(0),
             is_balancing: false,
             sent_by,
@@ -64,6 +69,7 @@ impl Booking {
     fn is_original_of(&self, copy: &Self) -> bool {
         self.id == copy.id
             && self.digest == copy.digest
+            && self.day_attribute == copy.day_attribute
             && (copy.amount == self.amount || self.is_balancing && copy.amount < self.amount)
     }
 }
@@ -95,7 +101,7 @@ impl Crossings {
         self.ends_at = entry.last_event_timestamp().0;
         if let (Command::Shard(step), Results::Shard(record)) = (&entry.command, &entry.results) {
             self.follow_step(step);
-            self.add_copies(own, step, &record.transfers);
+            self.add_copies(own, step, record);
         }
         if self.placement.is_none() {
             return;
@@ -106,7 +112,7 @@ impl Crossings {
                 Results::Transfers(results),
             ) => {
                 let is_due = matches!(body, CommandBody::ApplyScheduled(_));
-                for (event, result) in events.events.iter().zip(results) {
+                for (event, result) in events.all_dated().zip(results) {
                     if *result == CreateTransferResult::Created
                         && (is_due || !event.flags.contains(Flags::SCHEDULED))
                     {
@@ -155,7 +161,7 @@ impl Crossings {
         }
     }
 
-    fn add_copies(&mut self, own: ShardId, step: &shards::Command, booked: &[Transfer]) {
+    fn add_copies(&mut self, own: ShardId, step: &shards::Command, record: &StepRecord) {
         let Some(internal) = self.placement.as_ref().map(Placement::internal) else {
             return;
         };
@@ -165,20 +171,20 @@ impl Crossings {
             _ => (own, 0),
         };
         let copies = &mut self.peers.entry(home).or_default().copies;
-        for transfer in booked {
+        for transfer in &record.transfers {
             let hold = transfer.pending_id;
             let is_void = transfer.flags.contains(Flags::VOID_PENDING_TRANSFER);
             let is_reservation = transfer.flags.contains(Flags::PENDING);
             if !(internal.contains(transfer.id.0) && (is_void || is_reservation)) {
-                copies.push(Booking::of(transfer, sent_at));
+                copies.push(Booking::of(record.days.add_to(*transfer), sent_at));
             } else if is_void && !internal.contains(hold.0) {
                 copies.push(Booking::expiry(hold, sent_at));
             }
         }
     }
 
-    fn add_original(&mut self, own: ShardId, event: &Transfer) {
-        let mut transfer = *event;
+    fn add_original(&mut self, own: ShardId, event: DatedTransfer) {
+        let mut transfer = event.transfer;
         if event
             .flags
             .intersects(Flags::POST_PENDING_TRANSFER | Flags::VOID_PENDING_TRANSFER)
@@ -186,7 +192,7 @@ impl Crossings {
             let Some(hold) = self.holds.remove(&event.pending_id) else {
                 return;
             };
-            transfer = resolution(event, &hold);
+            transfer = resolution(&event.transfer, &hold);
         }
         if self.other_owners(own, &transfer).is_empty() {
             return;
@@ -194,7 +200,8 @@ impl Crossings {
         if transfer.flags.contains(Flags::PENDING) {
             self.holds.insert(transfer.id, transfer);
         }
-        self.expect_copies(own, &transfer, Booking::of(&transfer, self.ends_at));
+        let original = Booking::of(DatedTransfer::new(transfer, event.day_attribute), self.ends_at);
+        self.expect_copies(own, &transfer, original);
     }
 
     fn other_owners(&self, own: ShardId, transfer: &Transfer) -> BTreeSet<ShardId> {

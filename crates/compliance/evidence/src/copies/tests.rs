@@ -22,7 +22,7 @@ fn export(peer: u32, traffic: Peer, ends_at: u64) -> Crossings {
 fn bookings(transfers: &[Transfer]) -> Vec<Booking> {
     transfers
         .iter()
-        .map(|it| Booking::of(it, it.id.0 as u64))
+        .map(|it| Booking::of(DatedTransfer::new(*it, None), it.id.0 as u64))
         .collect()
 }
 
@@ -62,5 +62,15 @@ fn an_altered_missing_or_invented_copy_fails_but_an_earlier_export_does_not() {
         };
         let compared = compare_all(&[&home, &export(0, received, ends_at)]);
         assert_eq!(compared.ok().map(|it| it[1].len()), unchecked_lines, "{case}");
+    }
+}
+
+#[test]
+fn a_copy_must_have_the_accounting_day_of_its_original() {
+    let booking = |day: Option<AccountingDay>| Booking::of(DatedTransfer::new(transfer(10), day), 10);
+    let day = Some(AccountingDay::new(86_399, false));
+    assert!(booking(day).is_original_of(&booking(day)));
+    for other in [None, Some(AccountingDay::new(172_799, false))] {
+        assert!(!booking(day).is_original_of(&booking(other)), "{other:?}");
     }
 }

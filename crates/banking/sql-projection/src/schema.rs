@@ -72,7 +72,17 @@ pub fn is_migrated(options: &ConnectOptions) -> Result<bool, ProjectionError> {
     let session = BlockingSession::open(options, "shanraq projection migration")?;
     Ok(read_schema_version(&session)? >= SCHEMA_VERSION
         && supports_staging(&session)?
-        && has_day_columns(&session)?)
+        && has_day_columns(&session)?
+        && reads_day_columns(&session)?)
+}
+
+/// After a rollback, the previous release's migration restores its own `ledger.accounting_date`, but leaves the columns.
+fn reads_day_columns(session: &BlockingSession) -> Result<bool, ProjectionError> {
+    session.run("look for the function of the accounting date", async |client| {
+        let sql = "select exists (select from pg_catalog.pg_proc where pronamespace = to_regnamespace('ledger') \
+                   and proname = 'accounting_date' and prosrc like '%accounting_day_end_s%')";
+        client.query_one_scalar(sql, &[]).await
+    })
 }
 
 pub(crate) fn has_day_columns(session: &BlockingSession) -> Result<bool, ProjectionError> {

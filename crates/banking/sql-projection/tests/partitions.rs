@@ -64,6 +64,16 @@ fn a_schema_without_the_staging_functions_is_filled_row_by_row_until_it_is_migra
     fixture.assert_tables_match(SEPARATE, &history.drafts.expected, "before the migration");
     sql_projection::migrate(&admin, None).unwrap();
     assert!(sql_projection::is_migrated(&admin).unwrap());
+
+    // As after a migration by the previous release.
+    fixture.sql_in(
+        SEPARATE,
+        "create or replace function ledger.accounting_date(t ledger.transfers, bank_zone text default 'UTC') \
+         returns date language sql stable as 'select null::date'",
+    );
+    assert!(!sql_projection::is_migrated(&admin).unwrap());
+    sql_projection::migrate(&admin, None).unwrap();
+    assert!(sql_projection::is_migrated(&admin).unwrap());
 }
 
 #[test]

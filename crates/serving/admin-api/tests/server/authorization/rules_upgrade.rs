@@ -16,11 +16,12 @@ use std::sync::Arc;
 
 const PERSON: &str = "Imre Solvang";
 
-/// With euro accounts 1 to 3.
+/// With privacy, and the euro accounts 1 to 3.
 async fn bank_under_previous_rules() -> Bank {
     let server = start_writer_under_previous_rules().await;
     let root_key = enable_authentication(&server).await;
     let bank = Bank { server, root_key };
+    bank.as_root("/v1/privacy/enable", json!({})).await.ok();
     let accounts =
         [1_u32, 2, 3].map(|id| json!({ "id": id, "ledger": 978, "code": 10, "user_data_128": 100 + id }));
     bank.as_root("/v1/accounts", json!({ "accounts": accounts }))
@@ -105,7 +106,6 @@ async fn assert_journal_replays(bank: &Bank) {
 #[tokio::test(flavor = "multi_thread")]
 async fn earlier_payments_are_retried_captured_refunded_erased_and_replayed() {
     let bank = bank_under_previous_rules().await;
-    bank.as_root("/v1/privacy/enable", json!({})).await.ok();
     let send_earlier = async || {
         let mut outcomes = Vec::new();
         for (path, body) in [

@@ -17,7 +17,7 @@ use crate::{BenchArgs, BenchReport};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
 use cli_client::admin_client::AdminClient;
-use population::sanctions_list;
+use population::{Text, sanctions_list};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub struct RealPaymentArgs {
     /// A UTF-8 file with one full name per line, from whose words `real-payments` builds its names. Default: invented words.
     #[arg(long, value_name = "FILE")]
     names: Option<PathBuf>,
-    /// A harder form of `real-payments`.
+    /// Another form of `real-payments`.
     #[arg(long, value_enum)]
     variant: Option<Variant>,
 }
@@ -56,6 +56,8 @@ enum Variant {
     Single,
     /// In place of the second half, unary calls offer twice the measured capacity for `--seconds`.
     Overload,
+    /// The parties and texts are typed details instead of metadata. A server before 0.6.0 ignores them.
+    Typed,
     /// The payments have no text.
     Bare,
 }
@@ -78,7 +80,8 @@ impl RealPaymentArgs {
             names.as_deref(),
         )?;
         Ok(match self.variant {
-            Some(Variant::Bare) => population.without_text(),
+            Some(Variant::Typed) => population.with_text(Text::Details),
+            Some(Variant::Bare) => population.with_text(Text::None),
             _ => population,
         })
     }
@@ -268,7 +271,7 @@ async fn send_singly(
         batch_size: 1,
         transfers: transfers.div_ceil(TURNS),
     };
-    let populations = [population.clone(), Arc::new(population.without_text())];
+    let populations = [population.clone(), Arc::new(population.with_text(Text::None))];
     let mut results = [LoadResult::default(), LoadResult::default()];
     for turn in 0..2 * TURNS {
         let kind = turn as usize % 2;

@@ -113,7 +113,7 @@ fn only_committed_requests_count_towards_the_time_to_durable() {
 #[ignore = "slow: runs the binary"]
 fn real_payments_reports_the_booked_payments_of_its_second_half() {
     let small = "tools bench --json --workload real-payments --transfers 320 --accounts 200 --list-names 30";
-    for variant in ["new-names", "list-update", "single"] {
+    for variant in ["new-names", "list-update", "single", "typed"] {
         let report = run(&format!("{small} --variant {variant}")).json();
         let count = |name: &str| report[name].as_u64().unwrap();
         assert_eq!(

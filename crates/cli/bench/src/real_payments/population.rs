@@ -18,12 +18,21 @@ const FIRST_REGULAR: u64 = 1 << 41;
 const FIRST_LISTED: u64 = 1 << 42;
 const FIRST_NEW_PARTY: u64 = 1 << 62;
 
+/// How a payment states its parties and texts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Text {
+    /// Every release reads this form.
+    Metadata,
+    Details,
+    None,
+}
+
 #[derive(Clone)]
 pub struct Population {
     pub customers: u64,
     /// Whether no name ever repeats.
     has_only_new_names: bool,
-    has_text: bool,
+    text: Text,
     given_names: Vec<SmolStr>,
     surnames: Vec<SmolStr>,
     /// The high half of each shard's first id. The customers take turns among them.
@@ -32,6 +41,26 @@ pub struct Population {
     home: u64,
     /// Whether a quarter of the payments go to a random customer of any shard.
     has_internal_payments: bool,
+}
+
+/// The generated texts need no escaping.
+fn as_metadata(details: &proto::PaymentDetails) -> String {
+    let mut json = String::with_capacity(320) + "{";
+    let mut add = |role: &str, key: &str, value: &str| {
+        if !value.is_empty() {
+            json.extend(["\"", role, key, "\":\"", value, "\","]);
+        }
+    };
+    for (role, party) in [("debtor", &details.debtor), ("creditor", &details.creditor)] {
+        let party = party.as_ref().expect("a payment has both parties");
+        add(role, "_name", &party.name);
+        add(role, "_account", &party.account_number);
+        add(role, "_agent", &party.bank);
+    }
+    add("", "end_to_end_id", &details.end_to_end_id);
+    add("", "remittance", &details.remittance);
+    json.pop();
+    wire::reference::join(&details.reference, &(json + "}")).unwrap_or_default()
 }
 
 fn invented_surname(choices: &mut Choices, syllables: usize) -> String {
@@ -103,7 +132,7 @@ impl Population {
         Ok(Self {
             customers,
             has_only_new_names,
-            has_text: true,
+            text: Text::Metadata,
             given_names,
             surnames,
             shard_bases: vec![0],
@@ -156,12 +185,9 @@ impl Population {
         bases.map(|base| u128::from(*base) << 64 | u128::from(CLEARING_ACCOUNT))
     }
 
-    /// The same payments as bare transfers.
-    pub fn without_text(&self) -> Self {
-        Self {
-            has_text: false,
-            ..self.clone()
-        }
+    /// The same payments in another form.
+    pub fn with_text(&self, text: Text) -> Self {
+        Self { text, ..self.clone() }
     }
 
     pub fn name(&self, party: u64) -> String {
@@ -199,10 +225,11 @@ impl Population {
             _ => new_party,
         };
         // A counterparty only pays or is only paid, because the money would otherwise move in cycles.
-        let ([own, other], [debit_account_id, credit_account_id]) = match counterparty.is_multiple_of(2) {
-            _ if is_internal => (["debtor", "creditor"], [customer, counterparty]),
-            true => (["debtor", "creditor"], [customer, CLEARING_ACCOUNT]),
-            false => (["creditor", "debtor"], [CLEARING_ACCOUNT, customer]),
+        let is_payer = is_internal || counterparty.is_multiple_of(2);
+        let [debit_account_id, credit_account_id] = match is_payer {
+            true if is_internal => [customer, counterparty],
+            true => [customer, CLEARING_ACCOUNT],
+            false => [CLEARING_ACCOUNT, customer],
         };
         let own_name = self.name(if self.has_only_new_names {
             !new_party
@@ -216,16 +243,26 @@ impl Population {
             digits::<6>(choices.below(1_000_000)),
         );
         // The generator shares the server's cores, and `format!` is slow.
-        #[rustfmt::skip]
-        let json = [
-            "{\"", own, "_name\":\"", &own_name,
-            "\",\"", own, "_account\":\"", &own_iban,
-            "\",\"", other, "_name\":\"", &other_name,
-            "\",\"", other, "_account\":\"", &other_iban,
-            "\",\"", other, "_agent\":\"", bank,
-            "NL2A\",\"end_to_end_id\":\"E2E-", &invoice, "-C", &contract,
-            "\",\"remittance\":\"Invoice ", &invoice, " for our contract ", &contract, "\"}",
-        ].concat();
+        let own = proto::Party {
+            name: own_name,
+            account_number: own_iban,
+            ..proto::Party::default()
+        };
+        let other = proto::Party {
+            name: other_name,
+            account_number: other_iban,
+            bank: [bank, "NL2A"].concat(),
+            ..proto::Party::default()
+        };
+        let (debtor, creditor) = if is_payer { (own, other) } else { (other, own) };
+        let details = proto::PaymentDetails {
+            debtor: Some(debtor),
+            creditor: Some(creditor),
+            reference: ["ORDER-", &invoice].concat(),
+            remittance: ["Invoice ", &invoice, " for our contract ", &contract].concat(),
+            end_to_end_id: ["E2E-", &invoice, "-C", &contract].concat(),
+            ..proto::PaymentDetails::default()
+        };
         proto::Transfer {
             debit_account_id,
             debit_account_id_high: self.base_of(customer),
@@ -234,9 +271,11 @@ impl Population {
             amount: 100 + choices.below(200_000),
             ledger: 1,
             code: 1,
-            metadata_json: wire::reference::join(&["ORDER-", &invoice].concat(), &json)
-                .filter(|_| self.has_text)
-                .unwrap_or_default(),
+            metadata_json: match self.text {
+                Text::Metadata => as_metadata(&details),
+                Text::Details | Text::None => String::new(),
+            },
+            details: (self.text == Text::Details).then(|| Box::new(details)),
             ..proto::Transfer::default()
         }
     }

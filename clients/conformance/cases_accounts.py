@@ -112,3 +112,32 @@ def a_statement_has_exact_amounts_and_takes_days_or_times(s: Scenario) -> None:
     require([it[:4] for it in with_holds["entries"]] == [booked[:4], held], f"the statement is {with_holds}")
     expect(s.call("statement", account_id=ada, to="2020-01-01"), "done", closing_balance="0.00", entries=[])
     expect(s.call("statement", account_id=new_id()), "not_done", status=404)
+
+
+@case(SHARDED)
+def a_customer_is_corrected_and_added_up(s: Scenario) -> None:
+    customer, bank, wallet, savings = new_id(), new_id(), new_id(), new_id()
+    own = {"name": "Ada Wren", "customer": customer, "overdraft_limit": str(2**71)}
+    accounts = [{"id": bank, "kind": "liability"}, {"id": wallet, **own}, {"id": savings, **own}]
+    s.node.create("accounts", [{"currency": "KZT", **it} for it in accounts])
+    debit = {"debit_account_id": wallet, "credit_account_id": bank}
+    hold = {"id": new_id(), **debit, "amount": "5", "flags": ["pending"]}
+    s.node.create("transfers", [{"id": new_id(), **debit, "amount": str(2**70)}, hold])
+    totals = [["KZT", str(-(2**70)), str(-(2**70) - 5)]]
+    expect(after_a_lost_response(s, "customer_totals", customer=customer), "done", totals=totals)
+
+    holder = {"name": "Ada Finch", "address": "Abay 5, Almaty, KZ", "date_of_birth": "1990-02-03"}
+    corrected = after_a_lost_response(s, "correct_customer", customer=customer, **holder)
+    expect(corrected, "done")
+    require(sorted(corrected["account_ids"]) == [wallet, savings], f"the response is {corrected}")
+    expect(after_a_lost_response(s, "correct_account", account_id=savings, name="Ada Lark"), "done")
+    expect_stored(s, f"/v1/accounts/{wallet}", holder)
+    expect_stored(s, f"/v1/accounts/{savings}", holder | {"name": "Ada Lark"})
+    expect(s.call("correct_customer", customer=new_id(), name="Ada Lark"), "not_done", status=404)
+    expect(s.call("correct_account", account_id=wallet, date_of_birth="1899-01-01"), "not_done", status=400)
+
+    s.proxy.follow(scripted(problem(403, "API-0060"), problem(403, "API-0060", proposal="7")))
+    expect(s.call("correct_customer", customer=customer, **holder), "not_done", status=403)
+    expect(s.call("correct_customer", customer=customer, **holder, review=True), "unknown", proposal="7")
+    headers = [it.headers.get("shanraq-propose") for it in s.proxy.requests]
+    require(headers == ["false", "true"], f"the requests have Shanraq-Propose: {headers}")

@@ -59,18 +59,19 @@ func (Secret) MarshalText() ([]byte, error) { return []byte("[redacted]"), nil }
 
 // Client is safe for concurrent use. Share one, so that it can reuse connections and batch transfers.
 type Client struct {
-	addresses      []string
-	failovers      *atomic.Uint64 // Selects the current address.
-	token          func(context.Context) (string, error)
-	tokenPerCaller bool // False for a key, which is read once for a whole batch.
-	transport      *http.Transport
-	turns          chan struct{} // Has an element for each call in flight.
-	deadline       time.Duration
-	attemptTimeout time.Duration
-	placement      *placementCache
-	batcher        *batcher
-	idempotencyKey *string
-	review         bool
+	addresses       []string
+	failovers       *atomic.Uint64 // Selects the current address.
+	token           func(context.Context) (string, error)
+	tokenPerCaller  bool // False for a key, which is read once for a whole batch.
+	transport       *http.Transport
+	turns           chan struct{} // Has an element for each call in flight.
+	deadline        time.Duration
+	attemptTimeout  time.Duration
+	placement       *placementCache
+	batcher         *batcher
+	idempotencyKey  *string
+	review          bool
+	prefersTransfer bool
 }
 
 // New checks the configuration. It does not connect.
@@ -121,6 +122,14 @@ func (c *Client) WithReview() *Client {
 	reviewed := *c
 	reviewed.review = true
 	return &reviewed
+}
+
+// WithPreferTransfer returns a client whose follow-ups of a transfer, such as [Client.Refund], select the transfer if a
+// capture, void, adjustment or refund has the same id. It shares c's connections.
+func (c *Client) WithPreferTransfer() *Client {
+	preferring := *c
+	preferring.prefersTransfer = true
+	return &preferring
 }
 
 // Close closes the idle connections. Calls in progress continue.

@@ -9,12 +9,12 @@ import (
 
 // Refund pays back all or part of a transfer or capture. It returns the refund's id, which it makes if there is none.
 func (c *Client) Refund(ctx context.Context, transferID Uint128, refund CreateRefund) (Uint128, error) {
-	return c.followUp(ctx, "/v1/transfers/"+transferID.String()+"/refunds", transferID, &refund, &refund.ID)
+	return c.followUp(ctx, c.followUpPath(transferID, "refunds"), transferID, &refund, &refund.ID)
 }
 
 // Reverse refunds all that remains of a transfer, and returns the reversal's id.
 func (c *Client) Reverse(ctx context.Context, transferID Uint128, reversal CreateReversal) (Uint128, error) {
-	return c.followUp(ctx, "/v1/transfers/"+transferID.String()+"/reversal", transferID, &reversal, &reversal.ID)
+	return c.followUp(ctx, c.followUpPath(transferID, "reversal"), transferID, &reversal, &reversal.ID)
 }
 
 // CaptureTransaction posts a held transaction, and returns the capture's id. It posts everything if Amount, Accounts
@@ -45,12 +45,12 @@ func (c *Client) CaptureTransfer(ctx context.Context, holdID Uint128, capture Ca
 	if err := checkAmounts(capture.ID, capture.Accounts, capture.Transfers); err != nil {
 		return capture.ID, err
 	}
-	return c.followUp(ctx, "/v1/transfers/"+holdID.String()+"/capture", holdID, &capture, &capture.ID)
+	return c.followUp(ctx, c.followUpPath(holdID, "capture"), holdID, &capture, &capture.ID)
 }
 
 // VoidTransfer releases what remains of a hold. Unlike [Client.Void], it also works after a capture or an adjustment.
 func (c *Client) VoidTransfer(ctx context.Context, holdID Uint128, void VoidTransaction) (Uint128, error) {
-	return c.followUp(ctx, "/v1/transfers/"+holdID.String()+"/void", holdID, &void, &void.ID)
+	return c.followUp(ctx, c.followUpPath(holdID, "void"), holdID, &void, &void.ID)
 }
 
 // AdjustTransfer increases or extends a hold, and returns the adjustment's id.
@@ -58,7 +58,7 @@ func (c *Client) AdjustTransfer(ctx context.Context, holdID Uint128, adjustment 
 	if err := checkAmounts(adjustment.ID, adjustment.AddAccounts, nil); err != nil {
 		return adjustment.ID, err
 	}
-	return c.followUp(ctx, "/v1/transfers/"+holdID.String()+"/adjust", holdID, &adjustment, &adjustment.ID)
+	return c.followUp(ctx, c.followUpPath(holdID, "adjust"), holdID, &adjustment, &adjustment.ID)
 }
 
 // RefundTransaction atomically refunds Amount, Accounts or Transfers, and returns the refund's id. A list to which
@@ -90,6 +90,14 @@ func checkAmounts(id Uint128, accounts []AccountAmount, legs []TransferAmount) e
 		}
 	}
 	return nil
+}
+
+func (c *Client) followUpPath(transferID Uint128, action string) string {
+	path := "/v1/transfers/" + transferID.String() + "/" + action
+	if c.prefersTransfer {
+		return path + "?kind=transfer"
+	}
+	return path
 }
 
 // followUp books a record that refers to an original. id points into the record.

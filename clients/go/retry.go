@@ -185,8 +185,9 @@ func (c *Client) exchange(ctx context.Context, address string, r request) ([]byt
 	// A proposal for a shared batch could later book transfers that were reported as not done.
 	if !strings.HasPrefix(r.path, "/v1/webhooks") {
 		// A review by itself covers only payments.
-		proposes := r.review && (r.path == "/v1/accounts" || strings.HasSuffix(r.path, "/overdraft"))
-		outgoing.Header.Set("Shanraq-Propose", strconv.FormatBool(proposes))
+		changesAccount := r.path == "/v1/accounts" ||
+			strings.HasSuffix(r.path, "/overdraft") || strings.HasSuffix(r.path, "/corrections")
+		outgoing.Header.Set("Shanraq-Propose", strconv.FormatBool(r.review && changesAccount))
 	}
 	if r.review {
 		outgoing.Header.Set("Shanraq-Review", "true")

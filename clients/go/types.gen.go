@@ -796,6 +796,18 @@ type CaptureTransaction struct {
 	Transfers []TransferAmount `json:"transfers,omitzero"`
 }
 
+// CorrectHolder The right details of a holder. At least one is required, and an omitted one is kept. All are stored encrypted.
+type CorrectHolder struct {
+	// Address The postal address on one line, ending in the country. At most 280 characters.
+	Address string `json:"address,omitempty,omitzero"`
+
+	// DateOfBirth As `YYYY-MM-DD`. While approval is on, changing it needs approval.
+	DateOfBirth string `json:"date_of_birth,omitempty,omitzero"`
+
+	// Name Replaces the name of each account. At most 140 characters.
+	Name string `json:"name,omitempty,omitzero"`
+}
+
 // CreateRefund A partial or full refund.
 type CreateRefund struct {
 	// Amount In minor units. Together, a transfer's refunds never exceed the amount that it posted.
@@ -920,6 +932,33 @@ type CreateWebhook struct {
 
 	// URL Where to send events. Its origin must be on the operator's allow-list.
 	URL string `json:"url"`
+}
+
+// CurrencyTotal The sum of a customer's accounts in one ledger. The normal side is always the credit side, so a loan or an overdraft reduces it.
+type CurrencyTotal struct {
+	// AccountCount The number of accounts that were added up.
+	AccountCount Uint64 `json:"account_count"`
+
+	// Available The balance minus the holds that would reduce it.
+	Available Int `json:"available"`
+
+	// Balance The posted total of the account's normal side minus that of the other side, in minor units. It can be negative.
+	Balance Int `json:"balance"`
+
+	// Currency The currency, such as EUR. Empty if the ledger has no description.
+	Currency string `json:"currency"`
+
+	// Ledger The ledger's number.
+	Ledger uint32 `json:"ledger"`
+
+	// Scale The number of decimal places to display: 2 if 1250 means 12.50.
+	Scale int `json:"scale"`
+}
+
+// CustomerTotals What a customer has with the bank.
+type CustomerTotals struct {
+	// Totals One for each ledger in which you may read an account of the customer, by ascending number.
+	Totals []CurrencyTotal `json:"totals"`
 }
 
 // Event Something that has happened in the ledger.
@@ -1047,6 +1086,12 @@ type HoldStatus struct {
 
 // HoldStatusState `open` while the amount is reserved.
 type HoldStatusState string
+
+// HolderCorrected The correction was stored.
+type HolderCorrected struct {
+	// AccountIds The accounts that have it.
+	AccountIds []Uint128 `json:"account_ids"`
+}
 
 // NewAccount An account to be created. It needs a `currency` or a `ledger`.
 type NewAccount struct {

@@ -103,6 +103,8 @@ type NewCapture struct {
 	Metadata json.RawMessage
 	// Currency must be that of the hold, if it is set.
 	Currency string
+	// AccountingDate is the day on which it counts in the financial reports, such as 2026-11-30.
+	AccountingDate string
 	// The capture inherits the details that it does not state.
 	Debtor, Creditor                *Party
 	Remittance, EndToEndID, Purpose string
@@ -154,7 +156,7 @@ func chainError(ids []Uint128, results []Result) error {
 
 func (c NewCapture) transfer() NewTransfer {
 	return NewTransfer{
-		ID: c.ID, PendingID: c.PendingID, Amount: *cmp.Or(c.Amount, &maxUint128),
+		ID: c.ID, PendingID: c.PendingID, Amount: *cmp.Or(c.Amount, &maxUint128), AccountingDate: c.AccountingDate,
 		Metadata: c.Metadata, Currency: c.Currency, Flags: []TransferFlag{TransferFlagPostPendingTransfer},
 		Debtor: c.Debtor, Creditor: c.Creditor, Remittance: c.Remittance, EndToEndID: c.EndToEndID, Purpose: c.Purpose,
 	}

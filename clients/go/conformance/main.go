@@ -21,6 +21,7 @@ type request struct {
 	ID            shanraq.Uint128
 	AccountID     shanraq.Uint128 `json:"account_id"`
 	TransferID    shanraq.Uint128 `json:"transfer_id"`
+	Customer      shanraq.Uint128
 	Amount        *shanraq.Uint128
 	Beside        *shanraq.Uint128
 	Transfers     []json.RawMessage
@@ -56,13 +57,17 @@ func fields[T any](r request) (value T) {
 }
 
 type writeOptions struct {
-	Key    *string `json:"idempotency_key"`
-	Review bool
+	Key            *string `json:"idempotency_key"`
+	Review         bool
+	PreferTransfer bool `json:"prefer_transfer"`
 }
 
 func (o writeOptions) apply(client *shanraq.Client) *shanraq.Client {
 	if o.Review {
 		client = client.WithReview()
+	}
+	if o.PreferTransfer {
+		client = client.WithPreferTransfer()
 	}
 	if o.Key == nil {
 		return client
@@ -104,13 +109,16 @@ func milliseconds(variable string) time.Duration {
 func handle(ctx context.Context, client *shanraq.Client, r request) object {
 	switch r.Op {
 	case "create_accounts":
-		results, err := client.CreateAccounts(ctx, fields[struct{ Accounts []shanraq.NewAccount }](r).Accounts)
-		for _, result := range results {
-			if result.Err != nil {
-				return written(result.ID, result.Err)
-			}
-		}
-		return outcome(err, object{})
+		return firstRefusal(client.CreateAccounts(ctx, fields[struct{ Accounts []shanraq.NewAccount }](r).Accounts))
+	case "create_transfers":
+		return firstRefusal(client.CreateTransfers(ctx, fields[struct{ Transfers []shanraq.NewTransfer }](r).Transfers))
+	case "correct_customer":
+		ids, err := client.CorrectCustomer(ctx, r.Customer, fields[shanraq.CorrectHolder](r))
+		return outcome(err, object{"account_ids": ids})
+	case "correct_account":
+		return outcome(client.CorrectAccount(ctx, r.AccountID, fields[shanraq.CorrectHolder](r)), object{})
+	case "customer_totals":
+		return totals(client.CustomerTotals(ctx, r.Customer))
 	case "open_account":
 		it := fields[shanraq.NewAccount](r)
 		return written(client.OpenAccount(ctx, it.Name, it.Currency, shanraq.AccountParts{
@@ -155,7 +163,8 @@ func handle(ctx context.Context, client *shanraq.Client, r request) object {
 	case "capture":
 		it := fields[shanraq.NewTransfer](r)
 		return written(client.Capture(ctx, shanraq.NewCapture{
-			ID: it.ID, PendingID: it.PendingID, Amount: r.Amount, Debtor: it.Debtor, Creditor: it.Creditor,
+			ID: it.ID, PendingID: it.PendingID, Amount: r.Amount, AccountingDate: it.AccountingDate,
+			Debtor: it.Debtor, Creditor: it.Creditor,
 			Remittance: it.Remittance, EndToEndID: it.EndToEndID, Purpose: it.Purpose,
 		}))
 	case "void":
@@ -247,6 +256,23 @@ func handlePayment(ctx context.Context, client *shanraq.Client, r request) objec
 		return outcome(err, object{"state": payment.State})
 	}
 	panic("unknown operation " + r.Op)
+}
+
+func firstRefusal(results []shanraq.Result, err error) object {
+	for _, result := range results {
+		if result.Err != nil {
+			return written(result.ID, result.Err)
+		}
+	}
+	return outcome(err, object{})
+}
+
+func totals(sums []shanraq.CurrencyTotal, err error) object {
+	rows := [][]any{}
+	for _, it := range sums {
+		rows = append(rows, []any{it.Currency, it.Balance, it.Available})
+	}
+	return outcome(err, object{"totals": rows})
 }
 
 func statement(ctx context.Context, client *shanraq.Client, r request) object {

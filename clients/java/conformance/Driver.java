@@ -39,6 +39,7 @@ import shanraq.client.Webhooks;
 import shanraq.client.model.AdjustHold;
 import shanraq.client.model.Booking;
 import shanraq.client.model.CaptureTransaction;
+import shanraq.client.model.CorrectHolder;
 import shanraq.client.model.CreateRefund;
 import shanraq.client.model.CreateReversal;
 import shanraq.client.model.CreateTransaction;
@@ -90,6 +91,10 @@ public final class Driver {
     return switch (operation) {
       case "create_accounts" -> outcome(reply -> createAccounts(request, reply));
       case "open_account" -> write(() -> openAccount(keyed, request));
+      case "correct_customer" -> outcome(reply -> correctCustomer(keyed, request, reply));
+      case "correct_account" -> outcome(_ -> correctAccount(request));
+      case "customer_totals" -> outcome(reply -> customerTotals(request, reply));
+      case "create_transfers" -> outcome(reply -> createTransfers(request, reply));
       case "statement" -> outcome(reply -> statement(request, reply));
       case "transfers" -> transfers(request);
       case "transaction" -> transaction(keyed, request);
@@ -143,6 +148,35 @@ public final class Driver {
     var name = parts.remove("name").asText();
     var currency = parts.remove("currency").asText();
     return client.openAccount(name, currency, JSON.convertValue(parts, NewAccount.class));
+  }
+
+  private static void correctCustomer(Client client, ObjectNode request, ObjectNode reply) {
+    var customer = number(request.remove("customer"));
+    var ids = client.correctCustomer(customer, JSON.convertValue(request, CorrectHolder.class));
+    reply.putPOJO("account_ids", ids.stream().map(BigInteger::toString).toList());
+  }
+
+  private void correctAccount(ObjectNode request) {
+    var id = number(request.remove("account_id"));
+    client.correctAccount(id, JSON.convertValue(request, CorrectHolder.class));
+  }
+
+  private void customerTotals(JsonNode request, ObjectNode reply) {
+    var rows = reply.putArray("totals");
+    for (var it : client.customerTotals(number(request.get("customer")))) {
+      rows.addArray()
+          .add(it.currency())
+          .add(it.balance().toString())
+          .add(it.available().toString());
+    }
+  }
+
+  private void createTransfers(JsonNode request, ObjectNode reply) {
+    var transfers = List.of(JSON.convertValue(request.get("transfers"), NewTransfer[].class));
+    client.createTransfers(transfers).stream()
+        .filter(transfer -> !Client.isDone(transfer.result()))
+        .findFirst()
+        .ifPresent(transfer -> reply.put("outcome", "not_done").put("result", transfer.result()));
   }
 
   private void statement(JsonNode request, ObjectNode reply) {
@@ -203,6 +237,7 @@ public final class Driver {
   private Client takeOptions(ObjectNode fields) {
     var key = fields.remove("idempotency_key");
     var base = fields.remove("review") == null ? client : client.withReview();
+    base = fields.remove("prefer_transfer") == null ? base : base.withPreferTransfer();
     return key == null ? base : base.withIdempotencyKey(key.asText());
   }
 

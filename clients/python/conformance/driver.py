@@ -82,7 +82,9 @@ def by_account(amounts: list[Json]) -> dict[int | str, int]:
 def book(op: str, request: Json) -> int:
     key = request.pop("idempotency_key", None)
     own: Json = {"id": number(request, "id"), "idempotency_key": key}
-    own |= {name: request[name] for name in DETAILS if name in request}
+    own |= {name: request[name] for name in (*DETAILS, "prefer_transfer") if name in request}
+    if "accounting_date" in request:
+        own["accounting_date"] = date.fromisoformat(request["accounting_date"])
     original = int(
         request.get("pending_id") or request.get("transfer_id") or request.get("transaction_id", 0)
     )
@@ -166,6 +168,19 @@ def operate(request: Json) -> Json:
         case "open_account":
             client = ledger.with_review() if request.pop("review", False) else ledger
             return {"id": str(client.open_account(**request))}
+        case "correct_customer":
+            client = ledger.with_review() if request.pop("review", False) else ledger
+            corrected = client.correct_customer(int(request.pop("customer")), **request)
+            return {"account_ids": [str(id) for id in corrected]}
+        case "correct_account":
+            ledger.correct_account(int(request.pop("account_id")), **request)
+            return {}
+        case "customer_totals":
+            sums = ledger.customer_totals(int(request["customer"]))
+            return {"totals": [[it.currency, str(it.balance), str(it.available)] for it in sums]}
+        case "create_transfers":
+            booked = ledger.create_transfers(NewTransfer(**it) for it in request["transfers"])
+            return next(({"outcome": "not_done", "result": it.result} for it in booked if not it.done), {})
         case "statement":
             return statement(request)
         case "preview":

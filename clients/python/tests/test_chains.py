@@ -12,6 +12,8 @@ HOLD = stored_transfer(7, flags=["pending"], amount="9", user_data_64="3")
 CAPTURE = {"flags": ["post_pending_transfer"], "pending_id": 7}
 DETAILS = {"creditor": {"account_number": "7", "bank_name": "Alder"}, "purpose": "SALA"}
 STORED_DETAILS = {"creditor_account": "7", "creditor_agent_name": "Alder", "purpose": "SALA"}
+DATED = {"accounting_date": "2020-03-10"}
+MARKED = {"user_data_64": int.from_bytes(b"\xffACCDATE"), "user_data_32": 1_583_884_799}
 
 
 @pytest.mark.parametrize(
@@ -25,6 +27,10 @@ STORED_DETAILS = {"creditor_account": "7", "creditor_agent_name": "Alder", "purp
         ({"metadata": {"a": 0.1, "b": Decimal(2)}}, {"metadata": {"b": 2, "a": 0.1}}, "exists"),
         ({"ledger": None, "code": None}, {"ledger": 978}, "exists"),
         ({"code": None}, {"code": 2}, "exists_with_different_code"),
+        (DATED, DATED | MARKED, "exists"),
+        (MARKED, DATED | MARKED, "exists"),
+        ({}, DATED | MARKED, "exists_with_different_user_data_64"),
+        ({"accounting_date": "2020-03-11"}, DATED | MARKED, "exists_with_different_user_data_32"),
         (DETAILS, {"metadata": STORED_DETAILS}, "exists"),
         (
             DETAILS,

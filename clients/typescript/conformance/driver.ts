@@ -14,6 +14,7 @@ import {
 } from "shanraq";
 import type {
   AccountOpening,
+  Correction,
   NewAccount,
   Schemas,
   StatementQuery,
@@ -23,10 +24,14 @@ import type {
 } from "shanraq";
 
 type NewTransfer = Schemas["NewTransfer"];
-type Keyed = { idempotency_key?: string; review?: boolean };
+type Keyed = { idempotency_key?: string; review?: boolean; prefer_transfer?: boolean };
 type Request =
   | { op: "create_accounts"; accounts: NewAccount[] }
   | ({ op: "open_account" } & AccountOpening)
+  | ({ op: "correct_customer"; customer: bigint } & Correction)
+  | ({ op: "correct_account"; account_id: bigint } & Correction)
+  | { op: "customer_totals"; customer: bigint }
+  | { op: "create_transfers"; transfers: NewTransfer[] }
   | ({ op: "statement"; account_id: bigint } & StatementQuery)
   | { op: "transfers"; transfers: (NewTransfer & Keyed)[] }
   | ({ op: "transaction" | "preview_transaction" } & TransactionInput)
@@ -59,7 +64,7 @@ const client = new Client({
 function revive(value: unknown, key = ""): unknown {
   if (
     typeof value === "string" &&
-    /^(id|(?!end_to_end).*_id|amount|add_amount|beside|customer|overdraft_limit)$/.test(key)
+    /^(id|(?!end_to_end).*_id|amount|add_amount|beside|customer|overdraft_limit|user_data_64)$/.test(key)
   ) {
     return /^-?\d+$/.test(value) ? BigInt(value) : Number(value);
   }
@@ -88,8 +93,8 @@ async function outcome(call: Promise<object>): Promise<object> {
 
 const write = (call: Promise<{ id: bigint }>) => outcome(call.then(({ id }) => ({ id })));
 
-async function createAccounts(accounts: NewAccount[]): Promise<object> {
-  for (const { refusal } of await client.createAccounts(accounts)) if (refusal) throw refusal;
+async function throwRefusal(results: Promise<{ refusal?: RefusedError }[]>): Promise<object> {
+  for (const { refusal } of await results) if (refusal) throw refusal;
   return {};
 }
 
@@ -150,13 +155,36 @@ async function manageWebhook(url: string): Promise<object> {
   };
 }
 
-const fields = <T>(request: T): T => ({ ...request, op: undefined, idempotency_key: undefined, review: undefined });
-const optionsOf = ({ idempotency_key, review }: Keyed) => ({ idempotencyKey: idempotency_key, review });
+const fields = <T>(request: T): T => ({
+  ...request,
+  op: undefined,
+  idempotency_key: undefined,
+  review: undefined,
+  prefer_transfer: undefined,
+});
+const optionsOf = ({ idempotency_key, review, prefer_transfer }: Keyed) => ({
+  idempotencyKey: idempotency_key,
+  review,
+  preferTransfer: prefer_transfer,
+});
+const correctionOf = ({ name, address, date_of_birth }: Correction) => ({ name, address, date_of_birth });
 
 async function answer(request: Request & Keyed): Promise<object> {
   switch (request.op) {
     case "create_accounts":
-      return outcome(createAccounts(request.accounts));
+      return outcome(throwRefusal(client.createAccounts(request.accounts)));
+    case "create_transfers":
+      return outcome(throwRefusal(client.transfers(request.transfers)));
+    case "correct_customer": {
+      const ids = client.correctCustomer(request.customer, correctionOf(request), optionsOf(request));
+      return outcome(ids.then((account_ids) => ({ account_ids })));
+    }
+    case "correct_account":
+      return outcome(client.correctAccount(request.account_id, correctionOf(request)).then(() => ({})));
+    case "customer_totals": {
+      const sums = client.customerTotals(request.customer);
+      return outcome(sums.then((all) => ({ totals: all.map((it) => [it.currency, it.balance, it.available]) })));
+    }
     case "open_account":
       return outcome(client.openAccount(fields(request), optionsOf(request)).then((id) => ({ id })));
     case "statement":

@@ -8,6 +8,8 @@ import { type Metadata, parse, stringify } from "./json.js";
 import type { Account, NewAccount, NewTransfer, Transfer } from "./types.js";
 
 const AMOUNT_MAX = 2n ** 128n - 1n;
+/** The upper half of a `user_data_64` which says that `user_data_32` is an accounting date. */
+const DATE_MARKER_PREFIX = 0xff414343n;
 const USER_FIELDS = ["user_data_128", "user_data_64", "user_data_32", "ledger", "code"] as const;
 const TRANSFER_FIELDS = ["pending_id", "timeout", "debit_account_id", "credit_account_id", ...USER_FIELDS] as const;
 const DEFAULTS_BY_KIND = {
@@ -52,13 +54,29 @@ function withDefaults(item: Item, stored: Account | Transfer): Item {
   if ("amount" in stored) {
     const transfer = item as NewTransfer & Item;
     const code = transfer.code ?? (transfer.pending_id ? 0 : 1);
-    return { ...transfer, ledger, code, metadata: storedMetadataOf(transfer) };
+    return { ...withMarkedDate(transfer, stored), ledger, code, metadata: storedMetadataOf(transfer) };
   }
   const account = { ...(item as NewAccount), id: item.id, ledger };
   if (account.customer) account.user_data_128 = account.customer;
   if (account.code && !account.kind) return account;
   const { code, flags } = DEFAULTS_BY_KIND[account.kind ?? "customer"];
   return { ...account, code: account.code ?? code, flags: [...(account.flags ?? []), ...flags] };
+}
+
+/** Before rules version 11, a node stores a date in the user data, where a program may also put it. */
+function withMarkedDate(sent: NewTransfer & Item, stored: Transfer): NewTransfer & Item {
+  if (stored.user_data_64 >> 32n !== DATE_MARKER_PREFIX) return sent;
+  if (!sent.accounting_date) return { ...sent, accounting_date: stored.accounting_date };
+  return {
+    ...sent,
+    user_data_64: sent.user_data_64 || stored.user_data_64,
+    user_data_32: sent.user_data_32 || stored.user_data_32,
+  };
+}
+
+/** A node also accepts a date without leading zeros. */
+function dayOf(record: object): string | undefined {
+  return (record as { accounting_date?: string }).accounting_date?.replace(/\b0+/g, "");
 }
 
 /** A node stores a transfer's details in its metadata. */
@@ -90,6 +108,7 @@ export function difference(sent: Item, stored: Account | Transfer, records: Reco
     if (BigInt(requested[field] || inherited || 0) !== BigInt(actual[field] ?? 0)) return field;
   }
   if ("amount" in stored && !amountMatches(item as NewTransfer, stored, hold)) return "amount";
+  if (dayOf(item) !== dayOf(stored)) return dayOf(item) && dayOf(stored) ? "user_data_32" : "user_data_64";
   const { reference } = item as NewTransfer;
   if (reference && !stored.metadata_withheld && reference !== (stored as Transfer).reference) return "metadata";
   const metadata = parse(withoutLoneSurrogates(stringify(item.metadata ?? {})));

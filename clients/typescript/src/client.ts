@@ -30,6 +30,11 @@ export interface WriteOptions extends CallOptions {
   review?: boolean;
 }
 
+export interface FollowUpOptions extends WriteOptions {
+  /** Selects the transfer, if a capture, void, adjustment or refund also has the id `transfer_id`. */
+  preferTransfer?: boolean;
+}
+
 export interface RequestOptions extends WriteOptions {
   /** Allows repeating a method other than GET after a lost response. */
   idempotent?: boolean;
@@ -45,6 +50,10 @@ function request<Name extends keyof api.Schemas>(reply: Name, path: string, body
 
 function webhookPath(id: bigint): string {
   return `/v1/webhooks/${decimal(id, "id")}`;
+}
+
+function followUpPath(transferId: string, action: string, options?: FollowUpOptions): string {
+  return `/v1/transfers/${transferId}/${action}${options?.preferTransfer ? "?kind=transfer" : ""}`;
 }
 
 function toBatchResult<R extends Result>(result: R, id: bigint): R & { id: bigint; refusal?: RefusedError } {
@@ -131,6 +140,29 @@ export class Client {
     return this.#change({ ...change, method: "PUT" }, { ...options, idempotent: true });
   }
 
+  /**
+   * Corrects the holder of all of a customer's accounts, and returns their ids. An omitted field is kept. A correction
+   * that needs approval rejects with an `InvalidError`, or with a `WaitingError` if `review` is set.
+   */
+  async correctCustomer(
+    customer: bigint,
+    correction: api.Correction,
+    options?: Omit<WriteOptions, "idempotencyKey">,
+  ): Promise<bigint[]> {
+    const change = request("HolderCorrected", `/v1/customers/${decimal(customer, "customer")}/corrections`, correction);
+    return (await this.#change(change, { ...options, idempotent: true })).account_ids;
+  }
+
+  /** `correctCustomer` for one account. */
+  async correctAccount(
+    id: bigint,
+    correction: api.Correction,
+    options?: Omit<WriteOptions, "idempotencyKey">,
+  ): Promise<void> {
+    const change = request("HolderCorrected", `/v1/accounts/${decimal(id, "id")}/corrections`, correction);
+    await this.#change(change, { ...options, idempotent: true });
+  }
+
   /** Books one transfer. Concurrent calls share requests, and may be booked in any order. */
   async transfer(transfer: api.NewTransfer, options?: WriteOptions): Promise<api.TransferResult> {
     const isAlone = options?.review || options?.idempotencyKey !== undefined || hasFlag(transfer, "linked", "imported");
@@ -172,36 +204,36 @@ export class Client {
   /** `captureTransaction` for one hold. Unlike `capture`, it also works after an earlier capture or an adjustment. */
   async captureTransfer(
     { transfer_id, ...capture }: api.TransferCapture,
-    options?: WriteOptions,
+    options?: FollowUpOptions,
   ): Promise<api.Booking> {
-    const path = `/v1/transfers/${decimal(transfer_id, "capture.transfer_id")}/capture`;
+    const path = followUpPath(decimal(transfer_id, "capture.transfer_id"), "capture", options);
     return this.#followUp(path, transfer_id, encode("CaptureTransaction", capture, "capture"), options);
   }
 
   /** Releases what remains of a hold. Unlike `void`, it also works after a capture or an adjustment. */
-  async voidTransfer({ transfer_id, ...release }: api.TransferVoid, options?: WriteOptions): Promise<api.Booking> {
-    const path = `/v1/transfers/${decimal(transfer_id, "release.transfer_id")}/void`;
+  async voidTransfer({ transfer_id, ...release }: api.TransferVoid, options?: FollowUpOptions): Promise<api.Booking> {
+    const path = followUpPath(decimal(transfer_id, "release.transfer_id"), "void", options);
     return this.#followUp(path, transfer_id, encode("VoidTransaction", release, "release"), options);
   }
 
   /** Increases or extends a hold. */
   async adjustTransfer(
     { transfer_id, ...adjustment }: api.TransferAdjustment,
-    options?: WriteOptions,
+    options?: FollowUpOptions,
   ): Promise<api.Booking> {
-    const path = `/v1/transfers/${decimal(transfer_id, "adjustment.transfer_id")}/adjust`;
+    const path = followUpPath(decimal(transfer_id, "adjustment.transfer_id"), "adjust", options);
     return this.#followUp(path, transfer_id, encode("AdjustHold", adjustment, "adjustment"), options);
   }
 
   /** Returns part or all of the amount that the transfer `transfer_id` posted. */
-  async refund({ transfer_id, ...refund }: api.NewRefund, options?: WriteOptions): Promise<api.Booking> {
-    const path = `/v1/transfers/${decimal(transfer_id, "refund.transfer_id")}/refunds`;
+  async refund({ transfer_id, ...refund }: api.NewRefund, options?: FollowUpOptions): Promise<api.Booking> {
+    const path = followUpPath(decimal(transfer_id, "refund.transfer_id"), "refunds", options);
     return this.#followUp(path, transfer_id, encode("CreateRefund", refund, "refund"), options);
   }
 
   /** Refunds all that remains of a transfer. */
-  async reverse({ transfer_id, ...reversal }: api.NewReversal, options?: WriteOptions): Promise<api.Booking> {
-    const path = `/v1/transfers/${decimal(transfer_id, "reversal.transfer_id")}/reversal`;
+  async reverse({ transfer_id, ...reversal }: api.NewReversal, options?: FollowUpOptions): Promise<api.Booking> {
+    const path = followUpPath(decimal(transfer_id, "reversal.transfer_id"), "reversal", options);
     return this.#followUp(path, transfer_id, encode("CreateReversal", reversal, "reversal"), options);
   }
 
@@ -259,7 +291,7 @@ export class Client {
 
   /** Refunds all that remains of a transaction. */
   async reverseTransaction(
-    { transaction_id, ...reversal }: api.TransactionFollowUp,
+    { transaction_id, ...reversal }: api.TransactionReversal,
     options?: WriteOptions,
   ): Promise<api.Booking> {
     const path = `/v1/transactions/${decimal(transaction_id, "reversal.transaction_id")}/reversal`;
@@ -310,6 +342,12 @@ export class Client {
     const at = options.at === undefined ? undefined : encodeTime(options.at, "at");
     const path = withQuery(`/v1/accounts/${decimal(id, "id")}/balance`, { at });
     return this.#send(this.#call(options), request("Balance", path));
+  }
+
+  /** Adds up the accounts of a customer that you may read, for each currency. */
+  async customerTotals(customer: bigint, options?: CallOptions): Promise<api.CurrencyTotal[]> {
+    const path = `/v1/customers/${decimal(customer, "customer")}/totals`;
+    return (await this.#send(this.#call(options), request("CustomerTotals", path))).totals;
   }
 
   /** Returns an account's entries and balances for a period. */

@@ -439,6 +439,15 @@ export interface components {
        */
       timeout?: number;
     };
+    /** @description The right details of a holder. At least one is required, and an omitted one is kept. All are stored encrypted. */
+    CorrectHolder: {
+      /** @description Replaces the name of each account. At most 140 characters. */
+      name?: string;
+      /** @description The postal address on one line, ending in the country. At most 280 characters. */
+      address?: string;
+      /** @description As `YYYY-MM-DD`. While approval is on, changing it needs approval. */
+      date_of_birth?: string;
+    };
     /** @description Selects payments. One of a payment's transfers must meet all conditions on ledger, time and amount. Bounds are inclusive. */
     QueryPayments: {
       /** @description The whole reference, exactly as it was booked. */
@@ -1197,6 +1206,37 @@ export interface components {
       /** @description The balance minus the holds that would reduce it. */
       available: bigint;
     };
+    /** @description The correction was stored. */
+    HolderCorrected: {
+      /** @description The accounts that have it. */
+      account_ids: bigint[];
+    };
+    /** @description What a customer has with the bank. */
+    CustomerTotals: {
+      /** @description One for each ledger in which you may read an account of the customer, by ascending number. */
+      totals: components["schemas"]["CurrencyTotal"][];
+    };
+    /** @description The sum of a customer's accounts in one ledger. The normal side is always the credit side, so a loan or an overdraft reduces it. */
+    CurrencyTotal: {
+      /**
+       * Format: int64
+       * @description The ledger's number.
+       */
+      ledger: number;
+      /** @description The currency, such as EUR. Empty if the ledger has no description. */
+      currency: string;
+      /**
+       * Format: int32
+       * @description The number of decimal places to display: 2 if 1250 means 12.50.
+       */
+      scale: number;
+      /** @description The number of accounts that were added up. */
+      account_count: bigint;
+      /** @description The posted total of the account's normal side minus that of the other side, in minor units. It can be negative. */
+      balance: bigint;
+      /** @description The balance minus the holds that would reduce it. */
+      available: bigint;
+    };
     /** @description A payment with everything that has happened to it, as far as you may read its transfers. */
     Payment: {
       /**
@@ -1617,6 +1657,7 @@ export const shapes = {
     required: [],
     fields: { id: "u128", add_amount: "u128", add_accounts: ["AccountAmount"], timeout: 4294967295 },
   },
+  CorrectHolder: { required: [], fields: {} },
   QueryPayments: {
     required: [],
     fields: {
@@ -1792,6 +1833,12 @@ export const shapes = {
   PreviewedAccount: {
     required: ["account_id", "balance", "available"],
     fields: { account_id: "u128", balance: "u128", available: "u128" },
+  },
+  HolderCorrected: { required: ["account_ids"], fields: { account_ids: ["u128"] } },
+  CustomerTotals: { required: ["totals"], fields: { totals: ["CurrencyTotal"] } },
+  CurrencyTotal: {
+    required: ["ledger", "currency", "scale", "account_count", "balance", "available"],
+    fields: { ledger: 4294967295, scale: 255, account_count: "u64", balance: "u128", available: "u128" },
   },
   Payment: {
     required: ["state", "legs", "follow_ups"],

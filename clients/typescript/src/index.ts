@@ -1,4 +1,4 @@
-export { Client, type CallOptions, type RequestOptions, type WriteOptions } from "./client.js";
+export { Client, type CallOptions, type FollowUpOptions, type RequestOptions, type WriteOptions } from "./client.js";
 export type { ClientOptions } from "./config.js";
 export { InvalidError, NotDoneError, RefusedError, ShanraqError, UnknownError, WaitingError } from "./errors.js";
 export type { EventOptions } from "./events.js";

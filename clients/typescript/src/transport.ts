@@ -173,7 +173,7 @@ export class Transport {
     // A proposal for a shared batch could later book transfers that were reported as not done.
     if (!request.path.startsWith("/v1/webhooks")) {
       // A review by itself covers only payments.
-      const changesAccount = request.path === "/v1/accounts" || request.path.endsWith("/overdraft");
+      const changesAccount = request.path === "/v1/accounts" || /\/(overdraft|corrections)$/.test(request.path);
       headers["Shanraq-Propose"] = request.review && changesAccount ? "true" : "false";
     }
     if (request.review) headers["Shanraq-Review"] = "true";

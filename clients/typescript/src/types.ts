@@ -8,6 +8,8 @@ export type Schemas = components["schemas"];
 export type Account = Schemas["StoredAccount"];
 export type Balance = Schemas["Balance"];
 export type Booking = Schemas["Booking"];
+export type Correction = Schemas["CorrectHolder"];
+export type CurrencyTotal = Schemas["CurrencyTotal"];
 export type LedgerEvent = Schemas["Event"];
 export type Party = Schemas["Party"];
 export type Payment = Schemas["Payment"];
@@ -36,6 +38,7 @@ export type NewRefund = Omit<Schemas["CreateRefund"], "id"> & { id?: bigint; tra
 export type NewReversal = Omit<Schemas["CreateReversal"], "id"> & { id?: bigint; transfer_id: bigint };
 /** Voids or reverses the transaction `transaction_id`. */
 export type TransactionFollowUp = Omit<Schemas["VoidTransaction"], "id"> & { id?: bigint; transaction_id: bigint };
+export type TransactionReversal = TransactionFollowUp & Pick<Schemas["CreateReversal"], "accounting_date">;
 /** Captures or refunds one `amount`, which the node divides, or amounts by account or leg, or else everything. */
 export type TransactionAmounts = Schemas["RefundTransaction"] & { transaction_id: bigint };
 export type TransactionCapture = Schemas["CaptureTransaction"] & { transaction_id: bigint };

@@ -35,10 +35,14 @@ from shanraq.models import (
     CancelResult,
     CancelResults,
     CaptureTransaction,
+    CorrectHolder,
     CreateRefund,
     CreateReversal,
     CreateTransaction,
     CreateWebhook,
+    CurrencyTotal,
+    CustomerTotals,
+    HolderCorrected,
     NewAccount,
     NewTransfer,
     Payment,
@@ -192,6 +196,35 @@ class AsyncClient:
         request = Request("PUT", path, AccountOverdraft.model_validate, encode(SetOverdraft(limit=limit)))
         return await self._write(request, [], self._deadline())
 
+    async def correct_customer(
+        self,
+        customer: int,
+        *,
+        name: str | None = None,
+        address: str | None = None,
+        date_of_birth: date | str | None = None,
+    ) -> list[int]:
+        """Corrects the holder of all of a customer's accounts, and returns their ids. The rest is kept.
+
+        A correction that needs approval raises `Invalid`, or `Waiting` after `with_review`.
+        """
+        path = f"/v1/customers/{_id(customer, 'customer')}/corrections"
+        correction = CorrectHolder(name=name, address=address, date_of_birth=_day(date_of_birth))
+        return (await self._change(path, HolderCorrected, correction, is_idempotent=True)).account_ids
+
+    async def correct_account(
+        self,
+        account_id: int,
+        *,
+        name: str | None = None,
+        address: str | None = None,
+        date_of_birth: date | str | None = None,
+    ) -> None:
+        """Like `correct_customer`, for one account."""
+        path = f"/v1/accounts/{_id(account_id, 'account_id')}/corrections"
+        correction = CorrectHolder(name=name, address=address, date_of_birth=_day(date_of_birth))
+        await self._change(path, HolderCorrected, correction, is_idempotent=True)
+
     async def transfer(self, transfer: NewTransfer, *, idempotency_key: str | None = None) -> TransferReceipt:
         """Creates one transfer, or raises `Refused`. Concurrent calls share requests."""
         is_alone = self._review or idempotency_key is not None
@@ -251,6 +284,7 @@ class AsyncClient:
         pending_id: int,
         amount: int | None = None,
         *,
+        accounting_date: date | str | None = None,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
@@ -265,6 +299,7 @@ class AsyncClient:
                 pending_id=pending_id,
                 amount=amount,
                 flags=["post_pending_transfer"],
+                accounting_date=_day(accounting_date),
                 metadata=metadata,
                 currency=currency,
                 **details,
@@ -302,6 +337,8 @@ class AsyncClient:
         amount: int | None = None,
         *,
         final: bool = True,
+        accounting_date: date | str | None = None,
+        prefer_transfer: bool = False,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
@@ -310,16 +347,27 @@ class AsyncClient:
         """Posts `amount` of what remains of a hold, by default all. With `final=False`, the rest stays held.
 
         Unlike `capture`, it also works after an earlier capture or an adjustment. It books a transaction.
+
+        If a transfer shares its id with a capture, void, adjustment or refund, `prefer_transfer` selects the
+        transfer. The other calls that follow up on a transfer take it too.
         """
-        fields = {"id": id, "amount": amount, "final": _final(final), "metadata": metadata, **details}
+        fields = {
+            "id": id,
+            "amount": amount,
+            "final": _final(final),
+            "accounting_date": _day(accounting_date),
+            "metadata": metadata,
+            **details,
+        }
         return await self._follow_up(
-            "/v1/transfers/{}/capture", hold_id, CaptureTransaction, fields, idempotency_key
+            _transfer_route("capture", prefer_transfer), hold_id, CaptureTransaction, fields, idempotency_key
         )
 
     async def void_transfer(
         self,
         hold_id: int,
         *,
+        prefer_transfer: bool = False,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
@@ -328,7 +376,7 @@ class AsyncClient:
         """Releases what remains of a hold. Unlike `void`, it also works after a capture or an adjustment."""
         fields = {"id": id, "metadata": metadata, **details}
         return await self._follow_up(
-            "/v1/transfers/{}/void", hold_id, VoidTransaction, fields, idempotency_key
+            _transfer_route("void", prefer_transfer), hold_id, VoidTransaction, fields, idempotency_key
         )
 
     async def adjust_transfer(
@@ -337,18 +385,22 @@ class AsyncClient:
         *,
         add_amount: int | None = None,
         timeout: int | None = None,
+        prefer_transfer: bool = False,
         id: int | None = None,
         idempotency_key: str | None = None,
     ) -> Booking:
         """Holds `add_amount` more, or moves the expiry to `timeout` seconds from now, where 0 is never."""
         fields = {"id": id, "add_amount": add_amount, "timeout": timeout}
-        return await self._follow_up("/v1/transfers/{}/adjust", hold_id, AdjustHold, fields, idempotency_key)
+        return await self._follow_up(
+            _transfer_route("adjust", prefer_transfer), hold_id, AdjustHold, fields, idempotency_key
+        )
 
     async def refund(
         self,
         transfer_id: int,
         amount: int,
         *,
+        prefer_transfer: bool = False,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
@@ -357,7 +409,7 @@ class AsyncClient:
         """Returns `amount` of a posted transfer. Its refunds together never exceed what it posted."""
         fields = {"id": id, "amount": amount, "metadata": metadata, **details}
         return await self._follow_up(
-            "/v1/transfers/{}/refunds", transfer_id, CreateRefund, fields, idempotency_key
+            _transfer_route("refunds", prefer_transfer), transfer_id, CreateRefund, fields, idempotency_key
         )
 
     async def reverse(
@@ -365,15 +417,23 @@ class AsyncClient:
         transfer_id: int,
         *,
         whole_transaction: bool | None = None,
+        accounting_date: date | str | None = None,
+        prefer_transfer: bool = False,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
         **details: Unpack[Details],
     ) -> Booking:
         """Refunds all that remains of a transfer."""
-        fields = {"id": id, "whole_transaction": whole_transaction, "metadata": metadata, **details}
+        fields = {
+            "id": id,
+            "whole_transaction": whole_transaction,
+            "accounting_date": _day(accounting_date),
+            "metadata": metadata,
+            **details,
+        }
         return await self._follow_up(
-            "/v1/transfers/{}/reversal", transfer_id, CreateReversal, fields, idempotency_key
+            _transfer_route("reversal", prefer_transfer), transfer_id, CreateReversal, fields, idempotency_key
         )
 
     async def capture_transaction(
@@ -384,6 +444,7 @@ class AsyncClient:
         amount: int | None = None,
         accounts: AccountAmounts | None = None,
         final: bool = True,
+        accounting_date: date | str | None = None,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
@@ -397,6 +458,7 @@ class AsyncClient:
         fields = {
             "id": id,
             "final": _final(final),
+            "accounting_date": _day(accounting_date),
             "metadata": metadata,
             **details,
             **_portion(amount, accounts, amounts),
@@ -470,13 +532,14 @@ class AsyncClient:
         self,
         transaction_id: int,
         *,
+        accounting_date: date | str | None = None,
         id: int | None = None,
         metadata: Metadata | None = None,
         idempotency_key: str | None = None,
         **details: Unpack[Details],
     ) -> Booking:
         """Refunds all that remains of a transaction."""
-        fields = {"id": id, "metadata": metadata, **details}
+        fields = {"id": id, "accounting_date": _day(accounting_date), "metadata": metadata, **details}
         return await self._follow_up(
             "/v1/transactions/{}/reversal", transaction_id, CreateReversal, fields, idempotency_key
         )
@@ -518,6 +581,10 @@ class AsyncClient:
         """Returns an account's balance and totals, now or `at` an earlier time."""
         query = "" if at is None else "?" + urlencode({"at": moment_text(at, "at")})
         return await self._read(f"/v1/accounts/{_id(account_id, 'account_id')}/balance{query}", Balance)
+
+    async def customer_totals(self, customer: int) -> list[CurrencyTotal]:
+        """Adds up the accounts of a customer that you may read, for each currency."""
+        return (await self._read(f"/v1/customers/{_id(customer, 'customer')}/totals", CustomerTotals)).totals
 
     async def statement(
         self,
@@ -735,6 +802,14 @@ def _id(value: int, name: str) -> int:
 
 def _webhook(id: int) -> str:
     return f"/v1/webhooks/{_id(id, 'id')}"
+
+
+def _transfer_route(action: str, prefer_transfer: bool) -> str:
+    return "/v1/transfers/{}/" + action + ("?kind=transfer" if prefer_transfer else "")
+
+
+def _day(day: date | str | None) -> str | None:
+    return day.isoformat() if isinstance(day, date) else day
 
 
 def _portion(

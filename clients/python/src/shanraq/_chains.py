@@ -4,6 +4,7 @@ An already applied chain returns `exists` for its first member and `linked_event
 So does a different chain with the same first member, and only the stored records tell the two apart.
 """
 
+import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 
 from shanraq._details import stored_metadata
@@ -17,6 +18,8 @@ Record = StoredAccount | StoredTransfer
 
 FULL_AMOUNT = 2**128 - 1
 
+# The upper half of a `user_data_64` which says that `user_data_32` is an accounting date.
+_DATE_MARKER_PREFIX = 0xFF414343
 _USER_DATA = ("user_data_128", "user_data_64", "user_data_32")
 _ACCOUNT_FIELDS = (*_USER_DATA, "ledger", "code")
 _TRANSFER_FIELDS = (
@@ -100,6 +103,10 @@ def _with_defaults(item: Item, record: Record) -> Item:
     defaults: dict[str, object] = {"ledger": item.ledger or record.ledger}
     if isinstance(item, NewTransfer):
         defaults["code"] = item.code or (0 if item.pending_id else 1)
+        # Before rules version 11, a node stores a date in the user data, where a program may also put it.
+        if record.user_data_64 >> 32 == _DATE_MARKER_PREFIX:
+            implied = ("user_data_64", "user_data_32") if item.accounting_date else ("accounting_date",)
+            defaults |= {field: getattr(item, field) or getattr(record, field) for field in implied}
     else:
         defaults["user_data_128"] = item.customer or item.user_data_128
         if item.kind or not item.code:
@@ -127,6 +134,9 @@ def _first_difference(item: Item, record: Record, stored: Mapping[int, Record]) 
     for field in fields:
         if requested[field] != getattr(record, field):
             return field
+    day, stored_day = _day(item), _day(record)
+    if day != stored_day:
+        return "user_data_32" if day and stored_day else "user_data_64"
     is_same_metadata = stored_metadata(decode(encode(item))) == (record.metadata or {})
     is_same_metadata &= getattr(item, "reference", None) in (None, getattr(record, "reference", None))
     if not is_same_metadata and not record.metadata_withheld:
@@ -134,6 +144,11 @@ def _first_difference(item: Item, record: Record, stored: Mapping[int, Record]) 
     if isinstance(item, NewAccount) and isinstance(record, StoredAccount):
         return _different_part(item, record)
     return None
+
+
+def _day(it: Item | Record) -> str:
+    """A node also accepts a date without leading zeros."""
+    return re.sub(r"\b0+", "", getattr(it, "accounting_date", None) or "")
 
 
 def _different_part(item: NewAccount, record: StoredAccount) -> str | None:

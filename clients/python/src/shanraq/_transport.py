@@ -165,7 +165,7 @@ class Transport(ProcessLocal):
         if not request.path.startswith("/v1/webhooks"):
             # A review by itself covers only payments.
             proposes = request.review and (
-                request.path == "/v1/accounts" or request.path.endswith("/overdraft")
+                request.path == "/v1/accounts" or request.path.endswith(("/overdraft", "/corrections"))
             )
             headers["Shanraq-Propose"] = "true" if proposes else "false"
         is_reusable = False

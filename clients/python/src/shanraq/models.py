@@ -482,6 +482,25 @@ class AdjustHold(RequestModel):
     """
 
 
+class CorrectHolder(RequestModel):
+    """
+    The right details of a holder. At least one is required, and an omitted one is kept. All are stored encrypted.
+    """
+
+    name: str | None = None
+    """
+    Replaces the name of each account. At most 140 characters.
+    """
+    address: str | None = None
+    """
+    The postal address on one line, ending in the country. At most 280 characters.
+    """
+    date_of_birth: str | None = None
+    """
+    As `YYYY-MM-DD`. While approval is on, changing it needs approval.
+    """
+
+
 class QueryPayments(RequestModel):
     """
     Selects payments. One of a payment's transfers must meet all conditions on ledger, time and amount. Bounds are inclusive.
@@ -988,6 +1007,54 @@ class PreviewedAccount(ResponseModel):
     account_id: U128
     """
     The account.
+    """
+    balance: SignedAmount
+    """
+    The posted total of the account's normal side minus that of the other side, in minor units. It can be negative.
+    """
+    available: SignedAmount
+    """
+    The balance minus the holds that would reduce it.
+    """
+
+
+class HolderCorrected(ResponseModel):
+    """
+    The correction was stored.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    account_ids: list[U128]
+    """
+    The accounts that have it.
+    """
+
+
+class CurrencyTotal(ResponseModel):
+    """
+    The sum of a customer's accounts in one ledger. The normal side is always the credit side, so a loan or an overdraft reduces it.
+    """
+
+    model_config = ConfigDict(
+        arbitrary_types_allowed=True,
+    )
+    ledger: int
+    """
+    The ledger's number.
+    """
+    currency: str
+    """
+    The currency, such as EUR. Empty if the ledger has no description.
+    """
+    scale: int
+    """
+    The number of decimal places to display: 2 if 1250 means 12.50.
+    """
+    account_count: U64
+    """
+    The number of accounts that were added up.
     """
     balance: SignedAmount
     """
@@ -1800,6 +1867,17 @@ class Preview(ResponseModel):
     failed_transfer: int | None = None
     """
     For a refused transaction: the position of the transfer that would fail, from 0.
+    """
+
+
+class CustomerTotals(ResponseModel):
+    """
+    What a customer has with the bank.
+    """
+
+    totals: list[CurrencyTotal]
+    """
+    One for each ledger in which you may read an account of the customer, by ascending number.
     """
 
 

@@ -44,6 +44,9 @@ final class Chains {
 
   private static final int FIRST_DEFAULT_CODE = 65501;
 
+  /** The upper half of a {@code user_data_64} which says that {@code user_data_32} is a date. */
+  private static final long DATE_MARKER_PREFIX = 0xff414343L;
+
   /** The true result of the record at an index. The timestamp is null unless it exists. */
   record Correction(int index, String result, BigInteger timestamp) {}
 
@@ -123,6 +126,7 @@ final class Chains {
         request.put("code", 1);
       }
       addDetailsToMetadata(request);
+      addMarkedDate(request, record);
       return request;
     }
     if (request.has("customer")) {
@@ -138,6 +142,27 @@ final class Chains {
       }
     }
     return request;
+  }
+
+  /** Before rules version 11, a node stores a date in the user data, and a program may too. */
+  private static void addMarkedDate(ObjectNode request, JsonNode record) {
+    if (Json.number(record, "user_data_64").shiftRight(32).longValue() != DATE_MARKER_PREFIX) {
+      return;
+    }
+    if (!request.has("accounting_date")) {
+      request.put("accounting_date", day(record));
+      return;
+    }
+    for (var field : List.of("user_data_64", "user_data_32")) {
+      if (Json.number(request, field).signum() == 0) {
+        request.set(field, record.get(field));
+      }
+    }
+  }
+
+  /** A node also accepts a date without leading zeros. */
+  private static String day(JsonNode transfer) {
+    return transfer.path("accounting_date").asText().replaceAll("\\b0+", "");
   }
 
   /** A node stores a transfer's details in its metadata. */
@@ -165,6 +190,9 @@ final class Chains {
       if (!matches(field, request, Json.number(record, field), hold)) {
         return field;
       }
+    }
+    if (!day(request).equals(day(record))) {
+      return day(request).isEmpty() || day(record).isEmpty() ? "user_data_64" : "user_data_32";
     }
     if (request.has("reference") && !request.get("reference").equals(record.get("reference"))) {
       return "metadata";

@@ -22,10 +22,14 @@ import shanraq.client.model.Booking;
 import shanraq.client.model.CancelResult;
 import shanraq.client.model.CancelResults;
 import shanraq.client.model.CaptureTransaction;
+import shanraq.client.model.CorrectHolder;
 import shanraq.client.model.CreateRefund;
 import shanraq.client.model.CreateReversal;
 import shanraq.client.model.CreateTransaction;
 import shanraq.client.model.CreateWebhook;
+import shanraq.client.model.CurrencyTotal;
+import shanraq.client.model.CustomerTotals;
+import shanraq.client.model.HolderCorrected;
 import shanraq.client.model.Model;
 import shanraq.client.model.NewAccount;
 import shanraq.client.model.NewTransfer;
@@ -72,6 +76,7 @@ public final class Client {
   private final Ids ids;
   private final String idempotencyKey;
   private final boolean review;
+  private final boolean prefersTransfer;
 
   /** Configures a client from the environment. The first call opens a connection. */
   public Client() {
@@ -86,15 +91,17 @@ public final class Client {
     batcher = new Batcher(transport, ids);
     idempotencyKey = null;
     review = false;
+    prefersTransfer = false;
   }
 
-  private Client(Client shared, String key, boolean review) {
+  private Client(Client shared, String key, boolean review, boolean prefersTransfer) {
     callTimeout = shared.callTimeout;
     transport = shared.transport;
     ids = shared.ids;
     batcher = shared.batcher;
     idempotencyKey = key;
     this.review = review;
+    this.prefersTransfer = prefersTransfer;
   }
 
   /**
@@ -108,7 +115,7 @@ public final class Client {
       throw new IllegalArgumentException(
           "the idempotency key must be 1 to 255 ASCII characters without surrounding spaces");
     }
-    return new Client(this, key, review);
+    return new Client(this, key, review, prefersTransfer);
   }
 
   /**
@@ -116,7 +123,15 @@ public final class Client {
    * this client's connections, but each call is a request of its own.
    */
   public Client withReview() {
-    return new Client(this, idempotencyKey, true);
+    return new Client(this, idempotencyKey, true, prefersTransfer);
+  }
+
+  /**
+   * Returns a client whose follow-ups of a transfer, such as {@link #refund}, select the transfer
+   * if a capture, void, adjustment or refund has the same id. It shares this client's connections.
+   */
+  public Client withPreferTransfer() {
+    return new Client(this, idempotencyKey, review, true);
   }
 
   /** Makes a time-ordered id for a new customer's first account, on a shard chosen by weight. */
@@ -195,6 +210,20 @@ public final class Client {
     return call(Kind.IDEMPOTENT, List.of(), request, deadline());
   }
 
+  /**
+   * Corrects the holder of all of a customer's accounts, and returns their ids. An omitted field is
+   * kept. A correction that needs approval throws {@link InvalidException}, or {@link
+   * WaitingException} after {@link #withReview}.
+   */
+  public List<BigInteger> correctCustomer(BigInteger customer, CorrectHolder correction) {
+    return correct("/v1/customers/" + checked(customer), correction);
+  }
+
+  /** {@link #correctCustomer} for one account. */
+  public void correctAccount(BigInteger accountId, CorrectHolder correction) {
+    correct("/v1/accounts/" + checked(accountId), correction);
+  }
+
   /** Books a transfer once, or throws {@link RefusedException}. Concurrent calls are batched. */
   public TransferResult transfer(NewTransfer transfer) {
     return submit(transfer, null);
@@ -220,17 +249,17 @@ public final class Client {
    * earlier capture or an adjustment.
    */
   public Booking captureTransfer(BigInteger holdId, CaptureTransaction capture) {
-    return followUp("/v1/transfers/%s/capture", holdId, capture);
+    return followUp(transferRoute("capture"), holdId, capture);
   }
 
   /** Releases what remains of a hold, also after a capture or an adjustment. */
   public Booking voidTransfer(BigInteger holdId, VoidTransaction release) {
-    return followUp("/v1/transfers/%s/void", holdId, release);
+    return followUp(transferRoute("void"), holdId, release);
   }
 
   /** Increases or extends a hold. */
   public Booking adjustTransfer(BigInteger holdId, AdjustHold adjustment) {
-    return followUp("/v1/transfers/%s/adjust", holdId, adjustment);
+    return followUp(transferRoute("adjust"), holdId, adjustment);
   }
 
   /** Submits up to 8,190 transfers. Returns one result each; check them with {@link #isDone}. */
@@ -289,12 +318,12 @@ public final class Client {
 
   /** Returns part or all of a posted transfer's amount, or throws {@link RefusedException}. */
   public Booking refund(BigInteger transferId, CreateRefund refund) {
-    return followUp("/v1/transfers/%s/refunds", transferId, refund);
+    return followUp(transferRoute("refunds"), transferId, refund);
   }
 
   /** Refunds all that remains of a transfer. */
   public Booking reverse(BigInteger transferId, CreateReversal reversal) {
-    return followUp("/v1/transfers/%s/reversal", transferId, reversal);
+    return followUp(transferRoute("reversal"), transferId, reversal);
   }
 
   /**
@@ -381,6 +410,12 @@ public final class Client {
   public Balance balance(BigInteger accountId) {
     var path = "/v1/accounts/" + checked(accountId) + "/balance";
     return read(Request.get(path, Balance.class, it -> it.balance() != null));
+  }
+
+  /** Adds up the accounts of a customer that you may read, for each currency. */
+  public List<CurrencyTotal> customerTotals(BigInteger customer) {
+    var path = "/v1/customers/" + checked(customer) + "/totals";
+    return read(Request.get(path, CustomerTotals.class, it -> it.totals() != null)).totals();
   }
 
   /** Returns an account's entries and balances for a period. */
@@ -546,6 +581,17 @@ public final class Client {
       record.put("id", derived.toString());
     }
     return Json.number(record, "id");
+  }
+
+  private List<BigInteger> correct(String holder, CorrectHolder correction) {
+    var path = holder + "/corrections";
+    var request =
+        Request.post(path, correction, HolderCorrected.class, it -> it.accountIds() != null);
+    return call(Kind.IDEMPOTENT, List.of(), request, deadline()).accountIds();
+  }
+
+  private String transferRoute(String action) {
+    return "/v1/transfers/%s/" + action + (prefersTransfer ? "?kind=transfer" : "");
   }
 
   private Booking followUp(String route, BigInteger original, Model model) {

@@ -115,7 +115,9 @@ final class Transport {
     if (!request.path().startsWith("/v1/webhooks")) {
       // A review by itself covers only payments.
       boolean changesAccount =
-          request.path().equals("/v1/accounts") || request.path().endsWith("/overdraft");
+          request.path().equals("/v1/accounts")
+              || request.path().endsWith("/overdraft")
+              || request.path().endsWith("/corrections");
       boolean proposes = request.review() && changesAccount;
       builder.header("Shanraq-Propose", String.valueOf(proposes));
     }

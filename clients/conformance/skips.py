@@ -3,16 +3,14 @@
 SKIPPED = {
     "rust": {
         "a_customer_is_corrected_and_added_up": "the client has no methods for customers",
-        "a_follow_up_can_prefer_the_transfer_of_an_ambiguous_id": "the client has no such option",
         "a_hit_waits_for_review_only_after_an_opt_in": "the client has no option for reviews",
         "a_repeated_chain_of_openings_is_done_unless_a_part_differs": "a gRPC account has no parts",
-        "a_repeated_chain_of_transfers_is_done_unless_a_date_differs": "the client has no accounting dates",
+        "a_repeated_chain_of_transfers_is_done_unless_a_date_differs": "the client sends no dates in a chain",
         "a_statement_has_exact_amounts_and_takes_days_or_times": "the client has no method for statements",
         "an_account_opens_once_with_all_its_parts": "a gRPC account has no parts",
         "an_opening_waits_for_approval_only_after_an_opt_in": "a gRPC account has no parts",
         "an_amount_out_of_range_is_never_sent": "a gRPC message cannot hold such an amount",
         "batches_stay_within_the_size_limit": "a shared gRPC request has no metadata, so it is below 2 MiB",
-        "payments_captures_and_reversals_have_accounting_dates": "the client has no accounting dates",
     },
 }
 
@@ -24,6 +22,7 @@ OVER_REST = {
     "an_unreachable_shard_fails_only_the_transfers_that_need_it",
     "batches_shrink_to_the_limit_of_a_proxy",
     "every_kind_of_payment_states_its_details",
+    "payments_captures_and_reversals_have_accounting_dates",
     "requests_carry_their_timeout",
     "the_retry_after_header_is_honoured",
     "unknown_fields_and_flags_are_tolerated",

@@ -18,6 +18,7 @@ pub fn is_needed(fields: &Value) -> bool {
 pub fn details(fields: &Value) -> Details {
     Details {
         payment: serde_json::from_value(fields.clone()).expect("the details are well formed"),
+        accounting_date: fields["accounting_date"].as_str().map(str::to_owned),
         reference: fields["reference"].as_str().map(str::to_owned),
         metadata: fields.get("metadata").cloned(),
         idempotency_key: fields["idempotency_key"].as_str().map(str::to_owned),
@@ -184,6 +185,8 @@ async fn manage_webhook(client: &Client, url: &str) -> Result<Value, RequestErro
 
 async fn follow_up(client: &Client, request: &Value) -> Result<Booking, RequestError> {
     let own = FollowUp {
+        prefers_transfer: request["prefer_transfer"] == true,
+        accounting_date: details(request).accounting_date,
         payment: details(request).payment,
         idempotency_key: details(request).idempotency_key,
         ..FollowUp::new(number(&request["id"]))

@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 pub struct Details {
     /// Its parties and texts.
     pub payment: PaymentDetails,
+    /// The day on which it counts in the financial reports, such as `2026-11-30`.
+    pub accounting_date: Option<String>,
     /// Searchable text of 1 to 140 characters, such as an order number. Captures and refunds inherit it.
     pub reference: Option<String>,
     /// A JSON object of at most 4 KiB.
@@ -82,6 +84,10 @@ impl AccountKey {
 pub struct FollowUp {
     /// Its own id. A repeat with the same id books nothing more. With an idempotency key, 0 lets the node derive it.
     pub id: u128,
+    /// Selects the transfer, if a capture, void, adjustment or refund has the same id as the transfer that this follows.
+    pub prefers_transfer: bool,
+    /// Only for a capture or a reversal. See [`Details::accounting_date`].
+    pub accounting_date: Option<String>,
     /// The parties and texts that it does not inherit.
     pub payment: PaymentDetails,
     /// A JSON object of at most 4 KiB.
@@ -130,13 +136,19 @@ impl FollowUp {
     pub fn new(id: u128) -> Self {
         Self {
             id,
+            prefers_transfer: false,
+            accounting_date: None,
             payment: PaymentDetails::default(),
             metadata: None,
             idempotency_key: None,
         }
     }
 
-    pub(super) fn to_request(&self, path: String, mut fields: Value) -> Request {
+    pub(super) fn to_request(&self, mut path: String, mut fields: Value) -> Request {
+        if self.prefers_transfer && path.starts_with("/v1/transfers/") {
+            path.push_str("?kind=transfer");
+        }
+        fields["accounting_date"] = json!(self.accounting_date);
         fields["id"] = json!(unless_zero(self.id));
         fields["metadata"] = json!(self.metadata);
         let mut request = Request::post(path, self.payment.add_to(fields)).idempotent();
@@ -181,6 +193,7 @@ fn transaction_json(
         "user_data_128": head.user_data_128.to_string(),
         "user_data_64": head.user_data_64.to_string(),
         "user_data_32": head.user_data_32,
+        "accounting_date": details.accounting_date,
         "reference": details.reference,
         "metadata": details.metadata,
     });
@@ -237,6 +250,7 @@ pub(super) fn transfer_json(transfer: &Transfer, details: &Details) -> Result<Va
         "user_data_128": transfer.user_data_128.to_string(),
         "user_data_64": transfer.user_data_64.to_string(),
         "user_data_32": transfer.user_data_32,
+        "accounting_date": details.accounting_date,
         "reference": details.reference,
         "metadata": details.metadata,
     }));

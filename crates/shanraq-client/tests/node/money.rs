@@ -40,6 +40,7 @@ async fn a_held_order_is_captured_refunded_and_found_by_its_reference() {
                 remittance: Some("Two lamps".to_owned()),
                 ..PaymentDetails::default()
             },
+            accounting_date: None,
             reference: Some("order 7".to_owned()),
             metadata: None,
             idempotency_key: Some("checkout-7".to_owned()),

@@ -311,6 +311,7 @@ fn wire_details(account_number: &str) -> v1::PaymentDetails {
         remittance: "Rent".to_owned(),
         end_to_end_id: "E-1".to_owned(),
         purpose: "RENT".to_owned(),
+        accounting_date: String::new(),
     }
 }
 
@@ -378,11 +379,58 @@ async fn grpc_takes_and_returns_the_same_details() {
         ..Default::default()
     };
     client
-        .create_transaction(with_key(&bank.root_key, booking))
+        .create_transaction(with_key(&bank.root_key, booking.clone()))
         .await
         .unwrap();
     let repeated = send(&bank, "/v1/transactions", with(transaction(9), over_rest)).await;
     assert_eq!(repeated["result"], "already_committed");
+
+    assert_grpc_takes_dates(&bank, booking).await;
+}
+
+async fn assert_grpc_takes_dates(bank: &Bank, booking: v1::CreateTransactionRequest) {
+    let mut client = bank.grpc_client().await;
+    let dated = |day: &str| v1::PaymentDetails {
+        accounting_date: day.to_owned(),
+        ..Default::default()
+    };
+    for (day, is_valid) in [("March", false), ("2100-01-01", false), ("2020-03-10", true)] {
+        let last = v1::Transfer {
+            details: Some(Box::new(dated(day))),
+            ..wire_transfer(21, 1, 2, 5)
+        };
+        let transfers = vec![wire_transfer(20, 1, 2, 5), last];
+        let batch = with_key(&bank.root_key, v1::CreateTransfersRequest { transfers });
+        let booking = v1::CreateTransactionRequest {
+            id: Some(22.into()),
+            details: Some(dated(day)),
+            ..booking.clone()
+        };
+        let booking = with_key(&bank.root_key, booking);
+        for (refusal, field) in [
+            (
+                client.create_transfers(batch).await.err(),
+                "transfers[1].details.accounting_date",
+            ),
+            (
+                client.create_transaction(booking).await.err(),
+                "details.accounting_date",
+            ),
+        ] {
+            assert_eq!(refusal.is_none(), is_valid, "{day}: {refusal:?}");
+            assert!(refusal.is_none_or(|it| it.message().contains(field)), "{day}");
+        }
+    }
+    for (id, day) in [
+        (20, Value::Null),
+        (21, json!("2020-03-10")),
+        (22, json!("2020-03-10")),
+    ] {
+        assert_eq!(
+            get(bank, &format!("/v1/transfers/{id}")).await["accounting_date"],
+            day
+        );
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,10 +2,16 @@
 
 use super::invalid_field;
 use crate::error::ApiError;
+use crate::rest::body::Path;
+use crate::rest::requests::parse_day;
 use crate::service::reference::check_reference;
+use gateway::AuthError;
+use jiff::civil::Date;
 use payment_model::details::{Attribute, Field, InvalidDetail, Part, Party, PaymentDetails, Role};
 use payment_view::{Fields, StatedPayment};
 use wire::v1;
+
+const DATE_FIELD: &str = "details.accounting_date";
 
 fn wire_text(details: &v1::PaymentDetails, field: Field) -> Option<&str> {
     let text = match field {
@@ -70,6 +76,34 @@ pub(super) fn text_from_wire(
     Ok((stated, typed_reference.or(parts.reference).map(str::to_owned)))
 }
 
+/// The accounting date of a transfer or a transaction. `path` gives the full name of one of its fields.
+pub(super) fn date_from_wire(
+    details: Option<&v1::PaymentDetails>,
+    path: impl Fn(&str) -> String,
+) -> Result<Option<Date>, ApiError> {
+    let Some(details) = details.filter(|it| !it.accounting_date.is_empty()) else {
+        return Ok(None);
+    };
+    match parse_day(&details.accounting_date, &Path::Root) {
+        Ok(date) => Ok(Some(date)),
+        Err(ApiError::Invalid { detail, .. }) => Err(invalid_field(path(DATE_FIELD), detail)),
+        Err(error) => Err(error),
+    }
+}
+
+/// The gateway names a refused date by its place in a REST body, such as `/transfers/3/accounting_date`.
+pub(super) fn date_error(error: AuthError) -> ApiError {
+    match error {
+        AuthError::Invalid { pointer, detail } if pointer.ends_with("/accounting_date") => {
+            match pointer.split('/').nth(2) {
+                Some(index) => invalid_field(format!("transfers[{index}].{DATE_FIELD}"), detail),
+                None => invalid_field(DATE_FIELD, detail),
+            }
+        }
+        error => error.into(),
+    }
+}
+
 fn party_to_wire(party: Party) -> v1::Party {
     v1::Party {
         name: party.name.unwrap_or_default(),
@@ -101,5 +135,6 @@ pub(super) fn details_to_wire(
         remittance: details.remittance.unwrap_or_default(),
         end_to_end_id: details.end_to_end_id.unwrap_or_default(),
         purpose: details.purpose.unwrap_or_default(),
+        accounting_date: String::new(),
     }))
 }

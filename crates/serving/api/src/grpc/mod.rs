@@ -19,12 +19,13 @@ use crate::error::{ApiError, ErrorLocation};
 use crate::service::call::{Call, RequestContext};
 use crate::service::shard_calls::names_all_shards;
 use crate::service::stages::{self, Stage};
-use crate::service::state::{ApiState, check_count};
+use crate::service::state::{ApiState, check_count, split_transaction};
 use crate::service::timeout_headers::grpc_timeout;
 use axum::http::HeaderMap;
-use details::text_from_wire;
+use details::{date_error, date_from_wire, text_from_wire};
 use futures::FutureExt as _;
 use gateway::{Filtered, PaymentText, Payments, RequestKey, TransferResults};
+use jiff::civil::Date;
 use ledger::{
     Account, AccountId, Amount, Code, Events, LedgerDescription, LedgerId, Posting, Side, TransactionHead,
     TransactionOutcome, TransferId,
@@ -139,7 +140,7 @@ impl Ledger for Service {
     ) -> GrpcResult<v1::CreateTransfersReply> {
         self.handle(request, |call, request| async move {
             let (metadata, _, request) = request.into_parts();
-            let mut events = transfers_from_wire(&self.state, request)?;
+            let (mut events, dates) = transfers_from_wire(&self.state, request)?;
             let kind_and_count = (RequestKind::Transfers, events.events.len());
             let key = self
                 .state
@@ -151,6 +152,7 @@ impl Ledger for Service {
                 let ids = self.state.gateway.writes.derive_transfer_ids(key, &events.events);
                 events.fill_missing_ids(ids);
             }
+            set_dates(&self.state, call.auth_request(), &mut events, &dates).await?;
             let replies = self
                 .state
                 .gateway
@@ -176,7 +178,8 @@ impl Ledger for Service {
             let (mut head, postings) = transaction_from_wire(&request)?;
             let (stated, reference) =
                 text_from_wire(&request.metadata_json, request.details.as_ref(), str::to_owned)?;
-            let text = PaymentText {
+            let date = date_from_wire(request.details.as_ref(), str::to_owned)?;
+            let mut text = PaymentText {
                 metadata: stated.map(Arc::new),
                 reference,
                 accounting_day: None,
@@ -187,16 +190,21 @@ impl Ledger for Service {
                 .request_key(&call, headers.as_ref(), kind_and_count)
                 .await?;
             fill_id(&mut head.id, key.as_ref(), 0);
-            let (ids, reply) = self
-                .state
-                .create_transaction(&call, &head, &postings, &text, key.as_ref())
+            let legs = split_transaction(&self.state.gateway, &head, &postings)?;
+            let writes = &self.state.gateway.writes;
+            if let Some(date) = date {
+                let day = writes.accounting_day(call.auth_request(), legs[0], date, false);
+                text.accounting_day = Some(day.await.map_err(date_error)?);
+            }
+            let reply = writes
+                .create_transaction(call.auth_request(), head.id, &legs, &text, key.as_ref())
                 .await?;
             let repeated = reply.outcome == TransactionOutcome::AlreadyCommitted;
             Ok(v1::CreateTransactionReply {
                 committed: repeated || reply.outcome == TransactionOutcome::Committed,
                 repeated,
                 id: Some(head.id.into()),
-                transfer_ids: ids.iter().map(|id| id.0.into()).collect(),
+                transfer_ids: reply.transfers.iter().map(|leg| leg.id.0.into()).collect(),
                 results: transfers_reply(&reply.results).results,
             })
         })
@@ -416,13 +424,18 @@ async fn accounts_from_wire(
     Ok(state.gateway.build_accounts(deadline, accounts, metadata).await?)
 }
 
-fn transfers_from_wire(state: &ApiState, request: v1::CreateTransfersRequest) -> Result<Payments, ApiError> {
+/// The transfers, and the accounting dates with their indexes. [`set_dates`] needs the final ids.
+fn transfers_from_wire(
+    state: &ApiState,
+    request: v1::CreateTransfersRequest,
+) -> Result<(Payments, Vec<(u32, Date)>), ApiError> {
     check_count(request.transfers.len(), || {
         ErrorLocation::Field("transfers".to_owned())
     })?;
     let mut transfers = Vec::with_capacity(request.transfers.len());
     let mut metadata = Vec::new();
     let mut references = Vec::new();
+    let mut dates = Vec::new();
     for (index, event) in (0u32..).zip(&request.transfers) {
         let path = |field: &str| format!("transfers[{index}].{field}");
         let transfer = convert::event_from_wire(event);
@@ -431,9 +444,29 @@ fn transfers_from_wire(state: &ApiState, request: v1::CreateTransfersRequest) ->
             let (stated, reference) = text_from_wire(&event.metadata_json, event.details.as_deref(), path)?;
             metadata.extend(stated.map(|it| (index, it)));
             references.extend(reference.map(|it| (index, it)));
+            dates.extend(date_from_wire(event.details.as_deref(), path)?.map(|it| (index, it)));
         }
     }
-    Ok(state.gateway.build_payments(transfers, metadata, references))
+    Ok((
+        state.gateway.build_payments(transfers, metadata, references),
+        dates,
+    ))
+}
+
+async fn set_dates(
+    state: &ApiState,
+    request: gateway::Request<'_>,
+    payments: &mut Payments,
+    dates: &[(u32, Date)],
+) -> Result<(), ApiError> {
+    if dates.is_empty() {
+        return Ok(());
+    }
+    let writes = &state.gateway.writes;
+    writes
+        .date_batch(request, payments, dates)
+        .await
+        .map_err(date_error)
 }
 
 fn description_from_request(request: v1::DescribeLedgerRequest) -> Result<LedgerDescription, ApiError> {

@@ -8,8 +8,8 @@
 mod intake;
 
 use super::{
-    accounts_from_wire, accounts_reply, description_from_request, invalid_field, transfers_from_wire,
-    transfers_reply,
+    accounts_from_wire, accounts_reply, description_from_request, invalid_field, set_dates,
+    transfers_from_wire, transfers_reply,
 };
 use crate::error::ApiError;
 use crate::service::audit_record::PendingRecord;
@@ -209,7 +209,9 @@ async fn submit(
             Write::Accounts(accounts_from_wire(state, auth_request.deadline, request).await?)
         }
         Some(submit_request::Body::Transfers(request)) => {
-            Write::Transfers(transfers_from_wire(state, request)?)
+            let (mut payments, dates) = transfers_from_wire(state, request)?;
+            set_dates(state, auth_request, &mut payments, &dates).await?;
+            Write::Transfers(payments)
         }
         Some(submit_request::Body::Ledger(request)) => Write::Ledger(description_from_request(request)?),
         None => return Err(invalid_field("body", "is missing")),

@@ -15,8 +15,8 @@ use crate::service::webhooks::Deliveries;
 use crate::service::workers::Workers;
 use crate::service::write_admission::WriteAdmission;
 use axum::http::HeaderMap;
-use gateway::{Gateway, PaymentText, RequestKey, TransactionResult};
-use ledger::{Posting, TransactionError, TransactionHead, Transfer, TransferId};
+use gateway::{Gateway, RequestKey};
+use ledger::{Posting, TransactionError, TransactionHead, Transfer};
 use node::NodeStatus;
 use shard_network::{LocalShard, ShardNetwork};
 use std::sync::Arc;
@@ -115,24 +115,6 @@ impl ApiState {
             )),
             None => Ok(None),
         }
-    }
-
-    /// Splits postings into linked transfers, books them, and returns their ids with the result.
-    pub(crate) async fn create_transaction(
-        &self,
-        call: &Call,
-        head: &TransactionHead,
-        postings: &[Posting],
-        text: &PaymentText,
-        key: Option<&RequestKey>,
-    ) -> Result<(Vec<TransferId>, TransactionResult), ApiError> {
-        let legs = split_transaction(&self.gateway, head, postings)?;
-        let result = self
-            .gateway
-            .writes
-            .create_transaction(call.auth_request(), head.id, &legs, text, key)
-            .await?;
-        Ok((result.transfers.iter().map(|leg| leg.id).collect(), result))
     }
 }
 

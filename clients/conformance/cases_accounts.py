@@ -1,5 +1,7 @@
 """Cases for accounts that open in one call, for the details of payments, and for statements."""
 
+from datetime import datetime
+
 from cases_holds import apply_once
 from cases_operations import postings
 from cases_payments import after_a_lost_response
@@ -21,7 +23,9 @@ def an_account_opens_once_with_all_its_parts(s: Scenario) -> None:
     parts = {"name": "Ada Wren", "account_number": "ada-1", "overdraft_limit": "500", "metadata": {"a": 1}}
     opening = {"currency": "KZT", "customer": customer, **parts}
     s.proxy.follow(scripted(DROP, FORBIDDEN))
-    lost = s.call("open_account", **opening)
+    # The Rust client never chooses an id.
+    own_id = {"id": new_id()} if s.bench.library.speaks_grpc else {}
+    lost = s.call("open_account", **opening, **own_id)
     expect(lost, "unknown")
     expect(after_a_lost_response(s, "open_account", id=lost["id"], **opening), "done", id=lost["id"])
     expect_stored(s, f"/v1/accounts/{lost['id']}", {**parts, "user_data_128": customer, "ledger": 398})
@@ -107,6 +111,8 @@ def a_statement_has_exact_amounts_and_takes_days_or_times(s: Scenario) -> None:
 
     period = {"from": "2020-01-01", "to": "2200-01-01T00:00:00Z", "time_zone": "+05:00"}
     with_holds = s.call("statement", account_id=ada, pending=True, **period)
+    if "from" in with_holds:
+        with_holds["from_s"] = datetime.fromisoformat(with_holds["from"]).timestamp()
     expect(with_holds, "done", from_s=1_577_818_800)
     held = [hold["id"], "pending", "debit", "0.50"]
     require([it[:4] for it in with_holds["entries"]] == [booked[:4], held], f"the statement is {with_holds}")

@@ -2,13 +2,9 @@
 
 SKIPPED = {
     "rust": {
-        "a_customer_is_corrected_and_added_up": "the client has no methods for customers",
         "a_hit_waits_for_review_only_after_an_opt_in": "the client has no option for reviews",
-        "a_repeated_chain_of_openings_is_done_unless_a_part_differs": "a gRPC account has no parts",
+        "a_repeated_chain_of_openings_is_done_unless_a_part_differs": "the client opens one account in a call",
         "a_repeated_chain_of_transfers_is_done_unless_a_date_differs": "the client sends no dates in a chain",
-        "a_statement_has_exact_amounts_and_takes_days_or_times": "the client has no method for statements",
-        "an_account_opens_once_with_all_its_parts": "a gRPC account has no parts",
-        "an_opening_waits_for_approval_only_after_an_opt_in": "a gRPC account has no parts",
         "an_amount_out_of_range_is_never_sent": "a gRPC message cannot hold such an amount",
         "batches_stay_within_the_size_limit": "a shared gRPC request has no metadata, so it is below 2 MiB",
     },

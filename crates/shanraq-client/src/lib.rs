@@ -8,7 +8,7 @@
 //! Retrying an event that was already applied returns `exists`, which means success, whether this call or an
 //! earlier one applied it.
 //!
-//! [`money`], [`events`] and [`webhooks`] cover what only the REST API offers, and [`Client::request`] any other route.
+//! [`accounts`], [`money`], [`events`] and [`webhooks`] cover what only the REST API offers, and [`Client::request`] any other route.
 //!
 //! Once a ledger has an administrator, it requires an API key. Store the key in a file that only its owner
 //! can read:
@@ -32,10 +32,11 @@
 //! - Options and the default timeout: this file. Addresses and keep-alive: `connections.rs`.
 //! - Batching, retries and backoff: `driver.rs`. Unknown outcomes: `driver/failures.rs`. Errors: `error.rs`.
 //! - Reads: `reads.rs`. The change feed: `feed.rs`. Scheduled transfers: `schedule.rs`. Transactions: `transactions.rs`.
-//! - Retries over REST: `rest.rs`. Payments and refunds: `money.rs`. Captures: `money/holds.rs`.
+//! - Retries over REST: `rest.rs`. Payments and refunds: `money.rs`. Captures: `money/holds.rs`. Openings: `accounts.rs`.
 
 #![deny(missing_docs)]
 
+pub mod accounts;
 mod connections;
 mod driver;
 mod error;

@@ -6,7 +6,7 @@
 mod details;
 mod holds;
 mod requests;
-mod responses;
+pub(crate) mod responses;
 
 pub use details::{Party, PaymentDetails};
 pub use holds::{Adjustment, Held, Remainder};

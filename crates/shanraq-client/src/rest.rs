@@ -320,7 +320,9 @@ impl Client {
         // A proposal could later book a payment that was reported as not done.
         if !request.path.starts_with("/v1/webhooks") {
             // A review by itself covers only payments.
-            let changes_account = request.path == "/v1/accounts" || request.path.ends_with("/overdraft");
+            let changes_account = request.path == "/v1/accounts"
+                || request.path.ends_with("/overdraft")
+                || request.path.ends_with("/corrections");
             let proposes = self.wants_review && changes_account;
             builder = builder.header(PROPOSE, proposes.to_string());
         }

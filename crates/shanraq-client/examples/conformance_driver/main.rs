@@ -1,5 +1,6 @@
 //! Connects this client to the conformance suite. `clients/conformance/README.md` describes the protocol.
 
+mod accounts;
 mod rest;
 
 use serde_json::{Value, json};
@@ -58,6 +59,10 @@ async fn execute(client: &Client, request: &Value) -> Result<Value, Error> {
             Ok(json!({"outcomes": futures::future::join_all(calls).await}))
         }
         "create_accounts" => create_accounts(client, request).await,
+        "open_account" => Ok(accounts::open(client, request).await),
+        "correct_customer" | "correct_account" => Ok(rest::outcome(accounts::correct(client, request).await)),
+        "customer_totals" => Ok(rest::outcome(accounts::totals(client, request).await)),
+        "statement" => Ok(rest::outcome(accounts::statement(client, request).await)),
         "transfers" => {
             let calls = items(&request["transfers"]).map(|it| transfer(client, it, TransferFlags::empty()));
             Ok(json!({"outcomes": futures::future::try_join_all(calls).await?}))

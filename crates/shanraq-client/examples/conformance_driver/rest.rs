@@ -15,6 +15,13 @@ pub fn is_needed(fields: &Value) -> bool {
     std::env::var_os("CONFORMANCE_REST").is_some() || fields["idempotency_key"].is_string()
 }
 
+pub fn with_options(client: &Client, request: &Value) -> Client {
+    match request["review"] == true {
+        true => client.with_review(),
+        false => client.clone(),
+    }
+}
+
 pub fn details(fields: &Value) -> Details {
     Details {
         payment: serde_json::from_value(fields.clone()).expect("the details are well formed"),
@@ -130,10 +137,7 @@ fn account_amounts(list: &Value) -> Option<Vec<(AccountKey, Amount)>> {
 }
 
 async fn set_overdraft(client: &Client, request: &Value) -> Result<Value, RequestError> {
-    let client = match request["review"] == true {
-        true => client.with_review(),
-        false => client.clone(),
-    };
+    let client = with_options(client, request);
     let account = AccountId(number(&request["account_id"]));
     client
         .set_overdraft(account, Amount(number(&request["amount"])))

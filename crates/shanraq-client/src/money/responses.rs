@@ -235,7 +235,7 @@ impl TransactionResult {
 }
 
 /// A number that the API writes as a decimal string.
-trait Decimal: Sized {
+pub(crate) trait Decimal: Sized {
     fn parse(text: &str) -> Option<Self>;
 }
 
@@ -263,10 +263,10 @@ impl<T: Decimal> Decimal for Option<T> {
     }
 }
 
-fn ledger_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<LedgerId, D::Error> {
+pub(crate) fn ledger_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<LedgerId, D::Error> {
     u32::deserialize(deserializer).map(LedgerId)
 }
 
-fn decimal<'de, D: Deserializer<'de>, T: Decimal>(deserializer: D) -> Result<T, D::Error> {
+pub(crate) fn decimal<'de, D: Deserializer<'de>, T: Decimal>(deserializer: D) -> Result<T, D::Error> {
     T::parse(&String::deserialize(deserializer)?).ok_or_else(|| D::Error::custom("expected a decimal number"))
 }

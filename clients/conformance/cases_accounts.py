@@ -1,5 +1,7 @@
 """Cases for accounts that open in one call, for the details of payments, and for statements."""
 
+from datetime import datetime
+
 from cases_holds import apply_once
 from cases_operations import postings
 from cases_payments import after_a_lost_response
@@ -21,7 +23,9 @@ def an_account_opens_once_with_all_its_parts(s: Scenario) -> None:
     parts = {"name": "Ada Wren", "account_number": "ada-1", "overdraft_limit": "500", "metadata": {"a": 1}}
     opening = {"currency": "KZT", "customer": customer, **parts}
     s.proxy.follow(scripted(DROP, FORBIDDEN))
-    lost = s.call("open_account", **opening)
+    # The Rust client never chooses an id.
+    own_id = {"id": new_id()} if s.bench.library.speaks_grpc else {}
+    lost = s.call("open_account", **opening, **own_id)
     expect(lost, "unknown")
     expect(after_a_lost_response(s, "open_account", id=lost["id"], **opening), "done", id=lost["id"])
     expect_stored(s, f"/v1/accounts/{lost['id']}", {**parts, "user_data_128": customer, "ledger": 398})
@@ -107,8 +111,39 @@ def a_statement_has_exact_amounts_and_takes_days_or_times(s: Scenario) -> None:
 
     period = {"from": "2020-01-01", "to": "2200-01-01T00:00:00Z", "time_zone": "+05:00"}
     with_holds = s.call("statement", account_id=ada, pending=True, **period)
+    if "from" in with_holds:
+        with_holds["from_s"] = datetime.fromisoformat(with_holds["from"]).timestamp()
     expect(with_holds, "done", from_s=1_577_818_800)
     held = [hold["id"], "pending", "debit", "0.50"]
     require([it[:4] for it in with_holds["entries"]] == [booked[:4], held], f"the statement is {with_holds}")
     expect(s.call("statement", account_id=ada, to="2020-01-01"), "done", closing_balance="0.00", entries=[])
     expect(s.call("statement", account_id=new_id()), "not_done", status=404)
+
+
+@case(SHARDED)
+def a_customer_is_corrected_and_added_up(s: Scenario) -> None:
+    customer, bank, wallet, savings = new_id(), new_id(), new_id(), new_id()
+    own = {"name": "Ada Wren", "customer": customer, "overdraft_limit": str(2**71)}
+    accounts = [{"id": bank, "kind": "liability"}, {"id": wallet, **own}, {"id": savings, **own}]
+    s.node.create("accounts", [{"currency": "KZT", **it} for it in accounts])
+    debit = {"debit_account_id": wallet, "credit_account_id": bank}
+    hold = {"id": new_id(), **debit, "amount": "5", "flags": ["pending"]}
+    s.node.create("transfers", [{"id": new_id(), **debit, "amount": str(2**70)}, hold])
+    totals = [["KZT", str(-(2**70)), str(-(2**70) - 5)]]
+    expect(after_a_lost_response(s, "customer_totals", customer=customer), "done", totals=totals)
+
+    holder = {"name": "Ada Finch", "address": "Abay 5, Almaty, KZ", "date_of_birth": "1990-02-03"}
+    corrected = after_a_lost_response(s, "correct_customer", customer=customer, **holder)
+    expect(corrected, "done")
+    require(sorted(corrected["account_ids"]) == [wallet, savings], f"the response is {corrected}")
+    expect(after_a_lost_response(s, "correct_account", account_id=savings, name="Ada Lark"), "done")
+    expect_stored(s, f"/v1/accounts/{wallet}", holder)
+    expect_stored(s, f"/v1/accounts/{savings}", holder | {"name": "Ada Lark"})
+    expect(s.call("correct_customer", customer=new_id(), name="Ada Lark"), "not_done", status=404)
+    expect(s.call("correct_account", account_id=wallet, date_of_birth="1899-01-01"), "not_done", status=400)
+
+    s.proxy.follow(scripted(problem(403, "API-0060"), problem(403, "API-0060", proposal="7")))
+    expect(s.call("correct_customer", customer=customer, **holder), "not_done", status=403)
+    expect(s.call("correct_customer", customer=customer, **holder, review=True), "unknown", proposal="7")
+    headers = [it.headers.get("shanraq-propose") for it in s.proxy.requests]
+    require(headers == ["false", "true"], f"the requests have Shanraq-Propose: {headers}")

@@ -15,9 +15,17 @@ pub fn is_needed(fields: &Value) -> bool {
     std::env::var_os("CONFORMANCE_REST").is_some() || fields["idempotency_key"].is_string()
 }
 
+pub fn with_options(client: &Client, request: &Value) -> Client {
+    match request["review"] == true {
+        true => client.with_review(),
+        false => client.clone(),
+    }
+}
+
 pub fn details(fields: &Value) -> Details {
     Details {
         payment: serde_json::from_value(fields.clone()).expect("the details are well formed"),
+        accounting_date: fields["accounting_date"].as_str().map(str::to_owned),
         reference: fields["reference"].as_str().map(str::to_owned),
         metadata: fields.get("metadata").cloned(),
         idempotency_key: fields["idempotency_key"].as_str().map(str::to_owned),
@@ -129,10 +137,7 @@ fn account_amounts(list: &Value) -> Option<Vec<(AccountKey, Amount)>> {
 }
 
 async fn set_overdraft(client: &Client, request: &Value) -> Result<Value, RequestError> {
-    let client = match request["review"] == true {
-        true => client.with_review(),
-        false => client.clone(),
-    };
+    let client = with_options(client, request);
     let account = AccountId(number(&request["account_id"]));
     client
         .set_overdraft(account, Amount(number(&request["amount"])))
@@ -184,6 +189,8 @@ async fn manage_webhook(client: &Client, url: &str) -> Result<Value, RequestErro
 
 async fn follow_up(client: &Client, request: &Value) -> Result<Booking, RequestError> {
     let own = FollowUp {
+        prefers_transfer: request["prefer_transfer"] == true,
+        accounting_date: details(request).accounting_date,
         payment: details(request).payment,
         idempotency_key: details(request).idempotency_key,
         ..FollowUp::new(number(&request["id"]))

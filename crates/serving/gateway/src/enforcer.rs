@@ -246,6 +246,18 @@ impl Enforcer {
         self.authorizer.admit(&self.node.access(), caller, action)
     }
 
+    /// Like [`Self::admit`], for an operation that is defined above this crate.
+    pub(crate) fn admits_named(&self, caller: &Caller, name: &str) -> bool {
+        let action = self.authorizer.actions.iter().copied().find(|it| it.name == name);
+        action.is_some_and(|it| self.admit(caller, it).is_ok())
+    }
+
+    /// Whether the caller may learn that a freeze stems from a case.
+    #[must_use]
+    pub fn shows_cases(&self, caller: &Caller) -> bool {
+        self.admits_named(caller, "listComplianceCases")
+    }
+
     /// Whether the ledger has an administrator.
     #[must_use]
     pub fn requires_authentication(&self) -> bool {

@@ -59,6 +59,7 @@ fn customer_view(
     owner: u128,
     freeze: Option<&Freeze>,
     accounts: Option<Vec<u128>>,
+    shows_cases: bool,
 ) -> Customer {
     let order = freeze.and_then(|it| it.total.last());
     Customer {
@@ -79,12 +80,7 @@ fn customer_view(
         since: freeze.map(|it| Uint64(it.since)),
         ordered_by: order.and_then(|(stamp, _)| user_name(access, stamp.by)),
         reason: order.map(|(_, reason)| reason.clone()),
-        cases: freeze
-            .iter()
-            .flat_map(|it| &it.cases)
-            .copied()
-            .map(Uint64)
-            .collect(),
+        cases: super::freezes::cases(freeze, shows_cases),
     }
 }
 
@@ -105,7 +101,14 @@ async fn read_customer(state: &ApiState, call: &Call, owner: u128) -> Result<Cus
             service.wait_until(|it| !accounts.iter().any(|id| it.lacks_customer_freeze(*id, owner)));
         let _ = timeout(SHARD_WAIT_MAX, reported).await;
     }
-    Ok(customer_view(&state.gateway.access(), owner, freeze, accounts))
+    let shows_cases = state.gateway.shows_cases(call.auth_request().caller);
+    Ok(customer_view(
+        &state.gateway.access(),
+        owner,
+        freeze,
+        accounts,
+        shows_cases,
+    ))
 }
 
 /// A mistyped owner must not look like a customer who was frozen.
@@ -180,10 +183,11 @@ async fn list_frozen(state: ApiState, call: Call, input: Input) -> RestResult<Fr
         accounts.entry(freeze.customer).or_default().push(*id);
     }
     let (frozen, next_offset) = page(controls.compliance().customer_freezes(), offset.as_deref())?;
+    let shows_cases = state.gateway.shows_cases(call.auth_request().caller);
     let customers = frozen.into_iter().map(|(&owner, freeze)| {
         let own = accounts.remove(&Some(owner)).unwrap_or_default();
         call.auth_request().note_revealed_accounts(own.iter().copied());
-        customer_view(&access, owner, Some(freeze), Some(own))
+        customer_view(&access, owner, Some(freeze), Some(own), shows_cases)
     });
     json_response(&FrozenCustomerList {
         customers: customers.collect(),

@@ -59,7 +59,18 @@ pub(super) fn orders(access: &Access, freeze: &Freeze) -> Vec<FreezeOrder> {
     total.chain(partial).collect()
 }
 
-fn account_freeze(access: &Access, account: u128, freeze: Option<&Freeze>) -> AccountFreeze {
+/// The cases that cause a freeze, if the caller may see cases.
+pub(super) fn cases(freeze: Option<&Freeze>, shows_cases: bool) -> Vec<Uint64> {
+    let shown = freeze.filter(|_| shows_cases).into_iter();
+    shown.flat_map(|it| &it.cases).copied().map(Uint64).collect()
+}
+
+fn account_freeze(
+    access: &Access,
+    account: u128,
+    freeze: Option<&Freeze>,
+    shows_cases: bool,
+) -> AccountFreeze {
     let order = freeze.and_then(|it| it.total.last());
     AccountFreeze {
         account_id: Decimal(account),
@@ -69,11 +80,7 @@ fn account_freeze(access: &Access, account: u128, freeze: Option<&Freeze>) -> Ac
         ordered_by: order.and_then(|(stamp, _)| user_name(access, stamp.by)),
         reason: order.map(|(_, reason)| reason.clone()),
         customer: freeze.and_then(|it| it.customer).map(Decimal),
-        cases: freeze
-            .iter()
-            .flat_map(|it| &it.cases)
-            .map(|id| Uint64(*id))
-            .collect(),
+        cases: cases(freeze, shows_cases),
     }
 }
 
@@ -94,9 +101,10 @@ async fn list(state: ApiState, call: Call, input: Input) -> RestResult<FreezeLis
     let (freezes, next_offset) = page(matching, offset.as_deref())?;
     call.auth_request()
         .note_revealed_accounts(freezes.iter().map(|(id, _)| **id));
+    let shows_cases = state.gateway.shows_cases(call.auth_request().caller);
     let freezes = freezes
         .into_iter()
-        .map(|(id, it)| account_freeze(&access, *id, Some(it)));
+        .map(|(id, it)| account_freeze(&access, *id, Some(it), shows_cases));
     json_response(&FreezeList {
         freezes: freezes.collect(),
         next_offset,
@@ -195,5 +203,6 @@ fn respond(state: &ApiState, call: &Call, account: u128) -> RestResult<AccountFr
         &gateway.access(),
         account,
         controls.compliance().freeze(account),
+        gateway.shows_cases(call.auth_request().caller),
     ))
 }

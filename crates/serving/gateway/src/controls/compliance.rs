@@ -212,7 +212,13 @@ impl Controls {
             true => None,
             false => self.prepare_lists(request, &setting).await,
         };
-        self.set_control(request, Setting::Compliance(setting)).await
+        match self.set_control(request, Setting::Compliance(setting)).await {
+            // This refusal names the case.
+            Err(AuthError::Submit(SubmitError::ControlsRefused(Refusal::Compliance(
+                ComplianceRefusal::FrozenByCase(_),
+            )))) if !self.shows_cases(request.caller) => Err(AuthError::NotAllowed(request.action.name)),
+            result => result,
+        }
     }
 
     /// Builds the index that a setting will need, if it changes the sanctions lists.

@@ -38,12 +38,15 @@ fn has_encrypted_lines(operation: &Operation) -> bool {
     operation.kind.contract().personal_data == PersonalData::AccountKey
 }
 
-fn causes(freeze: Option<&Freeze>) -> Vec<String> {
+fn causes(freeze: Option<&Freeze>, shows_cases: bool) -> Vec<String> {
     let orders = freeze
         .into_iter()
         .flat_map(|it| &it.total)
         .map(|(_, reason)| format!("by order: {reason:?}"));
-    let cases = freeze.into_iter().flat_map(|it| &it.cases);
+    let cases = freeze
+        .filter(|_| shows_cases)
+        .into_iter()
+        .flat_map(|it| &it.cases);
     orders
         .chain(
             freeze
@@ -231,7 +234,9 @@ impl Controls {
                 let is_shown = self
                     .shows_subject(request, &visible.proposal.request.content)
                     .await?;
-                self.add_compliance_effects(setting, is_shown, difference).await?;
+                let shows_cases = self.shows_cases(request.caller);
+                self.add_compliance_effects(setting, is_shown, shows_cases, difference)
+                    .await?;
             }
             (Content::Transfers { events, is_refund }, _) if is_pending => {
                 // A proposal can be read and rejected while a shard is down.
@@ -253,6 +258,7 @@ impl Controls {
         &self,
         setting: &ComplianceSetting,
         is_shown: bool,
+        shows_cases: bool,
         Difference { before, after, .. }: &mut Difference,
     ) -> Result<(), AuthError> {
         let controls = self.node.controls();
@@ -274,7 +280,7 @@ impl Controls {
         }
         match setting {
             ComplianceSetting::Unfreeze { account, .. } => {
-                append(before, causes(compliance.freeze(*account)))
+                append(before, causes(compliance.freeze(*account), shows_cases))
             }
             ComplianceSetting::NarrowFreeze { account, order, .. } => {
                 let order = compliance.freeze(*account).and_then(|it| it.order_at(*order));
@@ -282,13 +288,12 @@ impl Controls {
             }
             ComplianceSetting::UnfreezeCustomer { owner, order, .. } => {
                 let freeze = compliance.customer_freeze(*owner);
-                let causes = causes(freeze);
-                if order.is_none() || causes.len() == 1 {
+                if order.is_none() || causes(freeze, true).len() == 1 {
                     append(after, releases(compliance, |_, customer| customer == *owner));
                 }
                 match order.and_then(|at| freeze?.order_at(at)) {
                     Some(order) => append(before, [format!("by order: {:?}", order.reason)]),
-                    None => append(before, causes),
+                    None => append(before, causes(freeze, shows_cases)),
                 }
             }
             ComplianceSetting::ClearHit { case, .. } => {

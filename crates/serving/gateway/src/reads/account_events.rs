@@ -191,15 +191,12 @@ impl Reads {
 
     /// Even a freeze by order is only for those who may list freezes. Others would know that a freeze without an event has a case.
     pub(super) fn account_scope(&self, request: Request<'_>) -> AccountScope {
-        let may = |name: &str| {
-            let action = self.authorizer.actions.iter().copied().find(|it| it.name == name);
-            action.is_some_and(|it| self.admit(request.caller, it).is_ok())
-        };
+        let may = |name: &str| self.admits_named(request.caller, name);
         let shows_freezes = may("listFreezes") && self.require_all_books(request).is_ok();
         AccountScope {
             freezes: shows_freezes.then(|| ShownFreezes {
                 of_customers: may("listFrozenCustomers"),
-                by_cases: may("listComplianceCases"),
+                by_cases: self.shows_cases(request.caller),
             }),
         }
     }

@@ -303,9 +303,19 @@ async fn changes_of_accounts_are_events_for_those_who_ask_and_may_know() {
     ];
     assert_eq!(read(key).await, expected);
 
+    let freeze = bank.get(key, "/v1/freezes?account_id=1").await.ok();
+    assert_ne!(freeze["freezes"][0]["cases"], json!([]));
+
     let clerk = bank.create_service_account("clerk", &["accountant"]).await;
     bank.set_policies(r#"forbid (principal, action == Action::"listComplianceCases", resource);"#)
         .await;
+    let freeze = bank.get(key, "/v1/freezes?account_id=1").await.ok();
+    assert_eq!(freeze["freezes"][0]["frozen"], true);
+    assert_eq!(freeze["freezes"][0]["cases"], json!([]));
+    let refused = bank
+        .post(key, "/v1/accounts/1/unfreeze", json!({ "reason": "order" }))
+        .await;
+    assert_eq!(refused.status, 403);
     expected.retain(|it| *it != "account.frozen 1");
     assert_eq!(read(key).await, expected);
     expected.retain(|it| !it.contains("frozen"));

@@ -24,6 +24,7 @@ search-also-transfer = A transfer also has this id.
 ## An account
 
 account-name = Name
+account-address = Address
 account-iban = IBAN or number
 account-iban-hint = Payment files find the account by it. It cannot be changed later.
 account-iban-error = This is not a valid IBAN or account number. Check it for typing errors.

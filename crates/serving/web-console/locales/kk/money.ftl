@@ -24,6 +24,7 @@ search-also-transfer = Осы идентификатормен аударым д
 ## An account
 
 account-name = Атауы
+account-address = Мекенжай
 account-iban = IBAN немесе нөмір
 account-iban-hint = Төлем файлдары шотты осы нөмір бойынша табады. Оны кейін өзгерту мүмкін емес.
 account-iban-error = IBAN немесе шот нөмірі жарамсыз. Қате терілмегенін тексеріңіз.

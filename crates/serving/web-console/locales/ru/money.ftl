@@ -24,6 +24,7 @@ search-also-transfer = С этим идентификатором есть и п
 ## An account
 
 account-name = Название
+account-address = Адрес
 account-iban = IBAN или номер
 account-iban-hint = По нему платёжные файлы находят счёт. Позже его нельзя изменить.
 account-iban-error = Это недопустимый IBAN или номер счёта. Проверьте, нет ли опечатки.

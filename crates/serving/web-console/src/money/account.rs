@@ -19,6 +19,7 @@ use axum::http::header;
 use axum::response::Response;
 use jiff::Timestamp;
 use maud::{Html, html};
+use std::collections::BTreeSet;
 
 const CHART_SPAN_NS: u128 = 30 * 86_400 * 1_000_000_000;
 const HOLDS_SHOWN: u32 = 20;
@@ -109,6 +110,22 @@ pub(super) fn is_empty(account: &StoredAccount) -> bool {
 /// `plus - minus` as a decimal string. It may not fit in any integer type.
 pub(super) fn difference(Decimal(plus): Decimal, Decimal(minus): Decimal) -> String {
     format!("{}{}", if plus < minus { "-" } else { "" }, plus.abs_diff(minus))
+}
+
+/// The corrected addresses and dates of birth of the accounts' holder. Each account has its own, so they may differ.
+pub(super) fn holder_facts(v: &Visitor, accounts: &[StoredAccount]) -> [(String, Html); 2] {
+    let addresses: BTreeSet<&String> = accounts.iter().flat_map(|it| &it.address).collect();
+    let births: BTreeSet<&String> = accounts.iter().flat_map(|it| &it.date_of_birth).collect();
+    [
+        (
+            t!(v, "account-address"),
+            html! { @for address in addresses { div { bdi { (address) } } } },
+        ),
+        (
+            t!(v, "hit-born"),
+            html! { @for day in births { div { (v.day(day)) } } },
+        ),
+    ]
 }
 
 struct AccountView<'a> {
@@ -222,6 +239,7 @@ impl AccountView<'_> {
             .filter(|alias| iban != Some(alias.as_str()));
         let ledger_name = directory.ledger(account.ledger).map_or("", |it| &it.name);
         let ledger = html! { bdi { (ledger_name) } " " span.muted { "#" (account.ledger) } };
+        let [address, birth] = holder_facts(v, std::slice::from_ref(account));
         let facts = ui::facts(&[
             (
                 t!(v, "account-iban"),
@@ -231,6 +249,8 @@ impl AccountView<'_> {
                 t!(v, "account-aliases"),
                 html! { @for alias in aliases { div { bdi { (alias) } } } },
             ),
+            address,
+            birth,
             (
                 t!(v, "account-kind"),
                 html! {

@@ -1,5 +1,6 @@
 //! A customer's page: the accounts that share an owner, with their freezes, limits and open cases.
 
+use super::account::holder_facts;
 use super::directory::{Directory, account_name};
 use super::{accounts, parse_id};
 use crate::compliance::restrictions::Restrictions;
@@ -44,6 +45,9 @@ pub(super) async fn show(v: Visitor, Path(id): Path<String>, params: Params) -> 
         (restrictions.banner(&v))
         @if v.can("createAccounts") && owner.0 != 0 {
             p.actions { a.button href={ "/console/accounts/new?from=" (id) } { (t!(v, "open-account")) } }
+        }
+        @if owned.iter().any(|it| it.address.is_some() || it.date_of_birth.is_some()) {
+            (ui::card(&t!(v, "money-details"), ui::facts(&holder_facts(&v, &owned))))
         }
         (ui::card(&t!(v, "accounts"), list))
         (restrictions.cards(&v, &directory))

@@ -11,7 +11,7 @@ use crate::problem::Problem;
 use crate::ui::{self, Tone};
 use crate::visitor::Visitor;
 use api_types::accounts::Side;
-use api_types::payments::Payment as WholePayment;
+use api_types::payments::{Payment as WholePayment, PaymentFacts};
 use api_types::queries::Lookup;
 use api_types::transactions::Posting;
 use api_types::transfers::{HoldState, StoredTransfer, TransferPage};
@@ -97,6 +97,13 @@ async fn payment_with_author(v: &Visitor, transfer: Option<&StoredTransfer>) -> 
 fn author_fact(v: &Visitor, payment: Option<WholePayment>) -> (String, Html) {
     let author = payment.and_then(|it| it.booked_by);
     (t!(v, "payments-booked-by"), ui::user_text(author.as_deref()))
+}
+
+fn date_fact(v: &Visitor, facts: &PaymentFacts) -> (String, Html) {
+    (
+        t!(v, "financial-date-stated"),
+        html! { @if let Some(day) = &facts.accounting_date { (v.day(day)) } @if facts.closing_entry { " · " (t!(v, "financial-closing-mark")) } },
+    )
 }
 
 async fn refunds(v: &Visitor, transfer: &StoredTransfer) -> Result<Vec<StoredTransfer>, Problem> {
@@ -261,6 +268,7 @@ fn facts(
     let mut facts = party_facts(v, directory, &transfer.into());
     facts.extend([
         (t!(v, "money-time"), v.time(transfer.timestamp)),
+        date_fact(v, &transfer.facts),
         (
             t!(v, "hold-expires"),
             time(
@@ -345,10 +353,7 @@ pub(super) async fn show_transaction(v: Visitor, Path(id): Path<String>, params:
         ),
         (t!(v, "money-reference"), ui::user_text(text.reference.as_deref())),
         (t!(v, "money-time"), v.time(transaction.timestamp)),
-        (
-            t!(v, "financial-date-stated"),
-            html! { @if let Some(day) = &text.accounting_date { (v.day(day)) } @if text.closing_entry { " · " (t!(v, "financial-closing-mark")) } },
-        ),
+        date_fact(&v, &text),
         author_fact(&v, payment),
         (
             t!(v, "hold-expires"),

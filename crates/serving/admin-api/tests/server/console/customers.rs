@@ -1,7 +1,8 @@
 //! Daily work with customers and their payments.
 
 use super::compliance::follow;
-use super::support::{AIDA, Console, form_id};
+use super::payments::hold_transaction;
+use super::support::{AIDA, Console, HOLD, form_id};
 use crate::support::HttpResponse;
 use serde_json::json;
 
@@ -95,6 +96,10 @@ async fn a_teller_pays_an_outside_iban_finds_the_payment_and_closes_the_account(
 async fn controls_change_after_a_review_and_show_only_to_those_who_may_know() {
     let console = Console::with_bank().await;
     let (key, path) = (&console.root_key, "/console/limits");
+    let correction = json!({ "address": "1 Abay Street", "date_of_birth": "1990-05-06" });
+    console
+        .rest("POST", "/v1/accounts/2/corrections", correction)
+        .await;
     let limit = json!({ "owner": { "account_id": AIDA.to_string() }, "daily_amount": "54321" });
     console.rest("PUT", "/v1/limits", limit).await;
     let hourly = [
@@ -126,6 +131,10 @@ async fn controls_change_after_a_review_and_show_only_to_those_who_may_know() {
 
     let teller = console.key_of("teller").await;
     for page in ["/console/accounts/2", "/console/accounts/2/customer"] {
+        assert_has(
+            console.get(key, page).await.text(),
+            &["1 Abay Street", "6 May 1990"],
+        );
         assert_has(console.get(key, page).await.text(), &["Court order", "543.21"]);
         assert!(
             !console
@@ -235,4 +244,18 @@ async fn a_transaction_shows_its_accounting_date() {
     console.rest("POST", "/v1/transactions", body).await;
     let page = console.get(&console.root_key, "/console/transactions/9000").await;
     assert_has(page.text(), &["Stated accounting date", "17 May 2020"]);
+
+    let (key, held) = (&console.root_key, hold_transaction(&console, 700).await);
+    for page in [format!("/console/transfers/{HOLD}"), held] {
+        let form = format!("{page}/capture");
+        assert_has(console.get(key, &form).await.text(), &["Accounting date"]);
+        let shown = preview(&console, key, &form, &[("accounting_date", "2020-05-18")]).await;
+        assert_has(shown.text(), &["Accounting date: 2020-05-18"]);
+        let booked = console.submit(key, &form, &shown, &[("step", "confirm")]).await;
+        assert_eq!(booked.status, 303, "{}", booked.text());
+        let capture = console
+            .get(key, &format!("/console/transfers/{}", form_id(&shown)))
+            .await;
+        assert_has(capture.text(), &["Stated accounting date", "18 May 2020"]);
+    }
 }

@@ -5,7 +5,8 @@
 use super::draft::WHOLE_FORM;
 use super::payment::{new_transfer, put_transfer, summary};
 use super::subject::Scheduled;
-use super::whole_transaction::{date_field, reversal_fields, reversal_plan};
+use super::transaction::{date_field, date_line};
+use super::whole_transaction::{reversal_date_field, reversal_fields, reversal_plan};
 use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::chain::{TransferInChain, refundable};
 use crate::money::transfer::party_facts;
@@ -68,6 +69,7 @@ fn resolve_hold(
         pending_id: Some(hold.id.into()),
         amount: MinorUnits(amount),
         flags: vec![flag.to_owned()],
+        accounting_date: draft.params.given("accounting_date").map(str::to_owned),
         metadata: metadata.clone(),
         ..NewTransfer::default()
     };
@@ -77,7 +79,7 @@ fn resolve_hold(
         metadata,
         ..hold.into()
     };
-    let summary = html! { (one_leg_notice(draft, hold)) (summary(draft, &shown, None)) };
+    let summary = html! { (one_leg_notice(draft, hold)) (summary(draft, &shown, None)) (date_line(draft)) };
     put_transfer(draft, transfer, summary, done)
 }
 
@@ -110,6 +112,7 @@ impl MoneyForm for Capture {
             (subject_facts(draft, hold, t!(draft.v, "hold-open"), hold.amount.0))
             (amount_field(draft, t!(draft.v, "capture-hint")))
             (draft.description_field())
+            (date_field(draft, t!(draft.v, "financial-date-hint")))
         }
     }
 
@@ -178,7 +181,7 @@ fn refund(draft: &mut Draft, original: &StoredTransfer, amount: Option<u128>) ->
     let summary = html! {
         @if amount.is_some() { (one_leg_notice(draft, original)) }
         (summary(draft, &opposite, None))
-        @if let Some(date) = draft.params.given("accounting_date").filter(|_| amount.is_none()) { p { (t!(draft.v, "financial-date")) ": " (date) } }
+        @if amount.is_none() { (date_line(draft)) }
     };
     let check = if original.facts.refund_of.is_some() {
         Check::Refused("transfer_is_a_refund")
@@ -281,7 +284,7 @@ impl MoneyForm for Reversal {
             p { (t!(draft.v, "reversal-hint")) }
             (subject_facts(draft, original, t!(draft.v, "refundable"), refundable(original)))
             (draft.description_field())
-            (date_field(draft))
+            (reversal_date_field(draft))
         }
     }
 

@@ -56,11 +56,21 @@ fn is_balanced(postings: &[Posting]) -> bool {
     !postings.is_empty() && ledgers.all(|ledger| total(ledger, Side::Debit) == total(ledger, Side::Credit))
 }
 
+pub(super) fn date_field(draft: &Draft, hint: String) -> ui::Field {
+    let field = draft.field("accounting_date", t!(draft.v, "financial-date"));
+    field.kind("date").hint(hint)
+}
+
+/// The accounting date that was entered, if any.
+pub(super) fn date_line(draft: &Draft) -> Html {
+    html! { @if let Some(date) = draft.params.given("accounting_date") { p { (t!(draft.v, "financial-date")) ": " (date) } } }
+}
+
 pub(super) fn summary(draft: &Draft, postings: &[Posting], facts: &PaymentFacts) -> Html {
     html! {
         (postings_table(&draft.v, &draft.directory, postings))
         (text_lines(&draft.v, facts, &None))
-        @if let Some(date) = draft.params.given("accounting_date") { p { (t!(draft.v, "financial-date")) ": " (date) } }
+        (date_line(draft))
         @if draft.params.given("closing_entry").is_some() { p { (t!(draft.v, "financial-closing-entry-yes")) } }
     }
 }
@@ -110,7 +120,7 @@ impl<const IS_JOURNAL_ENTRY: bool> MoneyForm for Transaction<IS_JOURNAL_ENTRY> {
             }
             (draft.description_field())
             (draft.reference_field())
-            (draft.field("accounting_date", t!(v, "financial-date")).kind("date").hint(t!(v, "financial-date-hint")))
+            (date_field(draft, t!(v, "financial-date-hint")))
             @if v.can("closePeriod") {
                 @let kinds = [("", t!(v, "financial-closing-entry-no")), ("true", t!(v, "financial-closing-entry-yes"))];
                 (draft.field("closing_entry", t!(v, "financial-closing-entry")).options(kinds))

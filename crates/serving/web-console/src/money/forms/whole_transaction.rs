@@ -1,6 +1,6 @@
 //! The forms that act on all legs of a transaction at once: reversal, capture and void.
 
-use super::transaction::summary;
+use super::transaction::{date_field, date_line, summary};
 use super::{Change, Check, Draft, MoneyForm, Plan};
 use crate::money::chain::{Chain, WholeTransaction, refundable};
 use crate::money::transfers::{self, own_facts};
@@ -63,11 +63,8 @@ fn all_legs(draft: &Draft, legs: &[StoredTransfer]) -> Html {
 }
 
 /// The forms start with the date of the original, so that a reversal corrects that day.
-pub(super) fn date_field(draft: &Draft) -> Field {
-    let field = draft.field("accounting_date", t!(draft.v, "financial-date"));
-    field
-        .kind("date")
-        .hint(t!(draft.v, "financial-reversal-date-hint"))
+pub(super) fn reversal_date_field(draft: &Draft) -> Field {
+    date_field(draft, t!(draft.v, "financial-reversal-date-hint"))
 }
 
 pub(super) fn reversal_fields(draft: &Draft, chain: &Chain) -> Html {
@@ -75,7 +72,7 @@ pub(super) fn reversal_fields(draft: &Draft, chain: &Chain) -> Html {
         p { (t!(draft.v, "reversal-hint")) }
         (all_legs(draft, &chain.legs))
         (draft.description_field())
-        (date_field(draft))
+        (reversal_date_field(draft))
     }
 }
 
@@ -164,7 +161,7 @@ fn resolution_plan(draft: &mut Draft, held: &WholeTransaction, request: Change, 
         draft.preview_again_if_changed(Vec::from_iter(open.iter().map(|it| it.amount.to_string())).join(" "));
     }
     Plan {
-        summary: all_legs(draft, &open),
+        summary: html! { (all_legs(draft, &open)) (date_line(draft)) },
         check: Check::Nothing,
         requests: vec![request],
         result: format!("transactions/{}", held.transaction.id),
@@ -178,7 +175,6 @@ impl MoneyForm for Capture {
     type Subject = WholeTransaction;
 
     const OPERATION: &'static str = "captureTransaction";
-    const HAS_FIELDS: bool = false;
 
     fn title(v: &Visitor) -> String {
         t!(v, "capture-transaction")
@@ -188,6 +184,14 @@ impl MoneyForm for Capture {
         !held.chain.is_held()
     }
 
+    fn fields(draft: &Draft, held: &WholeTransaction) -> Html {
+        let open = Vec::from_iter(held.chain.open_holds().cloned());
+        html! {
+            (all_legs(draft, &open))
+            (date_field(draft, t!(draft.v, "financial-date-hint")))
+        }
+    }
+
     async fn plan(draft: &mut Draft, held: &WholeTransaction) -> Option<Plan> {
         let body = CaptureTransaction {
             id: Some(Id(draft.id())),
@@ -195,7 +199,7 @@ impl MoneyForm for Capture {
             accounts: None,
             transfers: None,
             is_final: None,
-            accounting_date: None,
+            accounting_date: draft.params.given("accounting_date").map(str::to_owned),
             metadata: None,
             details: Default::default(),
         };

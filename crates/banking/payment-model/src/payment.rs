@@ -359,6 +359,18 @@ pub struct Issue {
     pub text: String,
 }
 
+impl Issue {
+    /// The message for a place that does not show the path. A text such as "is empty" gets its field as the subject.
+    pub fn sentence(&self) -> String {
+        match self.path.rsplit('/').next() {
+            Some(field) if !field.is_empty() && self.text.starts_with("is ") => {
+                format!("{field} {}", self.text)
+            }
+            _ => self.text.clone(),
+        }
+    }
+}
+
 /// Why a payment is rejected, as an ISO 20022 external status reason code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Reason {

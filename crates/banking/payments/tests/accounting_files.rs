@@ -79,6 +79,8 @@ fn an_uncertain_cell_refuses_the_file_with_its_line_and_column() {
             "{message}"
         );
     }
+    let message = chart("1300.0,Cash,asset").unwrap_err().to_string();
+    assert!(message.contains("\"1300.0\""), "{message}");
     assert!(journal("").is_err() && chart("").is_err());
 }
 

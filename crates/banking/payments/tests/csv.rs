@@ -57,6 +57,10 @@ fn every_delimiter_gives_the_same_outcome_and_reimport_is_idempotent() {
         );
         assert_eq!(ledger.snapshot() == before, round > 0);
     }
+    let csv = sample_csv(',').replace(",10.50,", ",,");
+    let file = read_csv(csv.as_bytes(), &mapping(), &mut no_progress()).expect("the file is read");
+    let issue = &file.batches[0].payments[0].issues[0];
+    assert_eq!(issue.sentence(), "amount is empty");
 }
 
 #[test]

@@ -223,6 +223,7 @@ fn the_header_decides_the_delimiter_and_is_not_a_row() {
     for text in [
         "name,id\n\"Vantrek, Orlo\",1\n",
         "Customers, March\n;\nName;id\nVantrek, Orlo;1\n\u{feff}Name;id\n\u{1a}",
+        "```csv\nname;id\nVantrek, Orlo;1\n```\n",
         "sep=:\nname:id\nVantrek, Orlo:1\n",
         "\"NAME\"\t\"id\"\n\"Vantrek, Orlo\"\t1\n",
     ] {

@@ -139,6 +139,7 @@ impl Table {
                 return Err(row.error(header.time, text_input::csv::UNITS_ROW));
             }
             row.check_width()?;
+            row.refuse_total()?;
             table.push(&row, options)?;
         }
         Ok(table)
@@ -194,9 +195,12 @@ impl Table {
         if let Some(&index) = self.account_indexes.get(name) {
             return index;
         }
-        let index = self.account_names.len() as u128;
-        self.account_names.push(name.to_owned());
-        self.account_indexes.insert(name.to_owned(), index);
+        let name = with_plain_spaces(name);
+        let next = self.account_names.len() as u128;
+        let index = *self.account_indexes.entry(name.clone()).or_insert(next);
+        if index == next {
+            self.account_names.push(name);
+        }
         index
     }
 
@@ -215,7 +219,7 @@ impl Table {
     /// Translates the exempt accounts into indexes, and applies `ignore_amounts`.
     fn adapt(&self, rules: &Rules, options: &CsvOptions) -> Rules {
         let ids = rules.exempt_accounts.iter().flatten().map(|id| id.0.to_string());
-        let names = ids.chain(options.exempt_names.iter().cloned());
+        let names = ids.chain(options.exempt_names.iter().map(|name| with_plain_spaces(name)));
         let indexes = names.filter_map(|name| self.account_indexes.get(&name).copied());
         let mut rules = rules.clone();
         rules.exempt_accounts = Some(indexes.map(Decimal).collect());
@@ -267,9 +271,29 @@ impl Row<'_> {
         }
     }
 
+    fn refuse_total(&self) -> Result<(), AmlError> {
+        let is_empty = |column: usize| self.cell(column).is_empty();
+        match self.header.amount {
+            Some(amount)
+                if is_empty(self.header.payee) && is_empty(self.header.time) && !is_empty(amount) =>
+            {
+                Err(self.error(
+                    amount,
+                    "the row has no payee and no time, so it seems to be a total; remove it",
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn error(&self, column: usize, reason: &str) -> AmlError {
         self.header.error(self.line, column, reason)
     }
+}
+
+/// Names that differ only in their spaces, such as a no-break space, are one account.
+fn with_plain_spaces(name: &str) -> String {
+    Vec::from_iter(name.split_whitespace()).join(" ")
 }
 
 /// The start of a value, for an error message.

@@ -42,6 +42,8 @@ fn encodings_delimiters_and_column_names_do_not_change_the_report() {
     let expected = read(SAMPLE).unwrap();
     assert_eq!(expected.flagged_accounts, ["Zoë", "Әлия"]);
     assert_eq!(expected.alerts[0].transfers, ["line 2", "line 3"]);
+    let spaced = SAMPLE.replace("Zoë", "Zoë Ltd").replacen(' ', "\u{a0}", 1);
+    assert_eq!(read(spaced).unwrap().flagged_accounts, ["Zoë Ltd", "Әлия"]);
     let with_mark = format!("\u{feff}{SAMPLE}");
     let variants = [
         gzip(SAMPLE),
@@ -126,7 +128,9 @@ fn amounts_are_converted_to_minor_units_exactly() {
 }
 
 #[test]
-fn a_row_of_units_is_named() {
+fn a_row_of_units_or_totals_is_named() {
+    let error = read(format!("{HEADER}x,y,1,1\nTotal,,1,\n")).unwrap_err();
+    assert!(error.to_string().contains("a total"), "{error}");
     let error = read(format!("{HEADER},,EUR,UTC\nx,y,1,1\n")).unwrap_err();
     assert!(error.to_string().contains("units"), "{error}");
 }

@@ -208,6 +208,17 @@ fn a_rejection_has_the_code_of_its_cause() {
     for (bytes, expected) in cases {
         assert_eq!(code(&[&bytes]), expected, "{}", String::from_utf8_lossy(&bytes));
     }
+    for (row, cause) in [
+        (
+            "2,\u{1b}[32mIlka Brumhalt\u{1b}[0m",
+            "line 3: the invisible character U+001B",
+        ),
+        ("-,", "line 3: the name is empty"),
+    ] {
+        let text = format!("reference,name\n1,Orlo Vantrek\n{row}\n");
+        let message = read_list(&[text.as_bytes()]).unwrap_err().to_string();
+        assert!(message.contains(cause), "{message}");
+    }
 }
 
 #[test]

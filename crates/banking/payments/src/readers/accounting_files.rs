@@ -320,8 +320,14 @@ pub fn read_chart(text: &str) -> Result<Vec<ChartLine>, PaymentsError> {
     for_each_row(table, CHART_CODES_MAX, |row| {
         let invalid = |column: &str, text: &str| csv_error(row.line, column, text);
         let code_in = |column: &str| {
-            let code = cell(row, column).parse::<u16>().ok().filter(|it| *it != 0);
-            code.ok_or_else(|| invalid(column, "must be a whole number from 1 to 65535"))
+            let text = cell(row, column);
+            let code = text.parse::<u16>().ok().filter(|it| *it != 0);
+            code.ok_or_else(|| {
+                invalid(
+                    column,
+                    &format!("{text:?} must be a whole number from 1 to 65535, in digits only"),
+                )
+            })
         };
         let line = ChartLine {
             code: code_in("code")?,

@@ -164,7 +164,7 @@ impl<R: BufRead> Iterator for Rows<R> {
                 Err(error) => return Some(Err(error)),
             };
             let is_repeated = self.header.width() > 1 && used_cells(&record).eq(used_cells(&self.header));
-            if is_repeated || record.used_width() == 0 {
+            if is_repeated || record.used_width() == 0 || is_code_fence(&record) {
                 continue;
             }
             return Some(match self.is_header(&record) {
@@ -176,6 +176,11 @@ impl<R: BufRead> Iterator for Rows<R> {
             });
         }
     }
+}
+
+/// A table that was copied from Markdown has such a line above and below it.
+fn is_code_fence(record: &Record) -> bool {
+    matches!(record.cell(0), "```" | "```csv") && record.used_width() == 1
 }
 
 /// The cells up to the last value. A joined file may start with a byte order mark.

@@ -11,7 +11,7 @@ use text_input::{NamedEncoding, RowProblem, TextError};
 /// Decodes a file into text whose lines end in a line feed.
 ///
 /// # Errors
-/// Fails if the file is empty, too large, or no text in that encoding.
+/// Fails if the file is empty, too large or no text in that encoding, or if it has terminal codes.
 pub fn read_text(bytes: &[u8], encoding: Option<NamedEncoding>) -> Result<String, ListError> {
     let bytes = text_input::decompress(bytes.into(), FILE_BYTES_MAX)?;
     let encoding = publishers_encoding(&bytes).or(encoding);
@@ -20,6 +20,13 @@ pub fn read_text(bytes: &[u8], encoding: Option<NamedEncoding>) -> Result<String
         return Err(ListError::Encoding(
             "the file contains zero bytes, so it is damaged or is not text".into(),
         ));
+    }
+    // The rest of a terminal's color code would become part of a name, which would then match nothing.
+    if let Some((before, _)) = text.split_once('\u{1b}') {
+        return Err(ListError::Damaged(format!(
+            "line {}: the invisible character U+001B starts a terminal code; save the file without colors",
+            before.matches('\n').count() + 1
+        )));
     }
     let mut text = undo_double_encoding(&text)?.unwrap_or(text);
     text.drain(..text.len() - text.trim_start_matches('\u{feff}').len());

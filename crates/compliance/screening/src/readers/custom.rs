@@ -166,9 +166,14 @@ impl Layout {
             .next()
             .filter(|_| name.is_empty());
         let normalized = normalize(identifier.unwrap_or(&name));
+        if normalized.is_empty() && name.is_empty() {
+            return Err(ListError::Damaged(
+                "the name is empty; fill it in, or remove the row".into(),
+            ));
+        }
         if normalized.is_empty() || self.source.is_own() && name.contains("??") {
             return Err(ListError::Damaged(format!(
-                "the name {} is empty or has lost its letters; correct it, and save the file as UTF-8",
+                "the name {} has lost its letters; correct it, and save the file as UTF-8",
                 quoted(&name)
             )));
         }

@@ -124,13 +124,9 @@ fn payment_from_report(payment: &PaymentReport) -> FilePayment {
         amount: payment.amount.map(payments::Decimal::to_text),
         currency: payment.currency.clone(),
         reason: match &payment.outcome {
-            Outcome::Refused(issues) => Some(
-                issues
-                    .iter()
-                    .map(|issue| issue.text.as_str())
-                    .collect::<Vec<_>>()
-                    .join("; "),
-            ),
+            Outcome::Refused(issues) => {
+                Some(issues.iter().map(Issue::sentence).collect::<Vec<_>>().join("; "))
+            }
             _ => suspicion.map(|it| it.text.clone()),
         },
         needs_confirmation: suspicion.is_some_and(|it| !it.is_confirmed).then_some(true),

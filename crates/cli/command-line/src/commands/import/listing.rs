@@ -63,7 +63,7 @@ impl PlanEntry {
             .iter()
             .map(|issue| {
                 if issue.line == payment.line {
-                    issue.text.clone()
+                    issue.sentence()
                 } else {
                     format_issue(issue)
                 }

@@ -240,8 +240,8 @@ impl Summary {
 
 pub(super) fn format_issue(issue: &Issue) -> String {
     match issue.line {
-        0 => issue.text.clone(),
-        line => format!("line {line}: {}", issue.text),
+        0 => issue.sentence(),
+        line => format!("line {line}: {}", issue.sentence()),
     }
 }
 

@@ -2,9 +2,8 @@
 
 use super::invalid_field;
 use crate::error::ApiError;
-use crate::rest::body::Path;
-use crate::rest::requests::parse_day;
 use crate::service::reference::check_reference;
+use crate::service::time::parse_day;
 use gateway::AuthError;
 use jiff::civil::Date;
 use payment_model::details::{Attribute, Field, InvalidDetail, Part, Party, PaymentDetails, Role};
@@ -81,14 +80,9 @@ pub(super) fn date_from_wire(
     details: Option<&v1::PaymentDetails>,
     path: impl Fn(&str) -> String,
 ) -> Result<Option<Date>, ApiError> {
-    let Some(details) = details.filter(|it| !it.accounting_date.is_empty()) else {
-        return Ok(None);
-    };
-    match parse_day(&details.accounting_date, &Path::Root) {
-        Ok(date) => Ok(Some(date)),
-        Err(ApiError::Invalid { detail, .. }) => Err(invalid_field(path(DATE_FIELD), detail)),
-        Err(error) => Err(error),
-    }
+    let dated = details.filter(|it| !it.accounting_date.is_empty());
+    let date = dated.map(|it| parse_day(&it.accounting_date)).transpose();
+    date.map_err(|detail| invalid_field(path(DATE_FIELD), detail))
 }
 
 /// The gateway names a refused date by its place in a REST body, such as `/transfers/3/accounting_date`.

@@ -295,7 +295,7 @@ fn parse_batch<'a, const N: usize, E>(
 
 /// A calendar day.
 pub fn parse_day(text: &str, path: &Path<'_>) -> Result<jiff::civil::Date, ApiError> {
-    jiff::civil::Date::strptime("%F", text).map_err(|_| path.invalid("must be a day such as 2026-11-30"))
+    time::parse_day(text).map_err(|detail| path.invalid(detail))
 }
 
 /// `{"ids": […]}`

@@ -1,9 +1,14 @@
-//! Parses timestamps in requests: nanoseconds since the Unix epoch, or RFC 3339.
+//! Parses days and timestamps in requests. A timestamp is in nanoseconds since the Unix epoch, or in RFC 3339.
 
-use jiff::civil::DateTime;
+use jiff::civil::{Date, DateTime};
 use ledger::TimestampNs;
 
 const EXPECTED_TIMESTAMP: &str = "must be nanoseconds since 1970, or RFC 3339 such as 2026-01-31T12:00:00Z";
+
+/// The error completes a sentence that starts with the field's name.
+pub(crate) fn parse_day(text: &str) -> Result<Date, &'static str> {
+    Date::strptime("%F", text).map_err(|_| "must be a day such as 2026-11-30")
+}
 
 pub(crate) fn parse(text: &str) -> Result<TimestampNs, String> {
     if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) {

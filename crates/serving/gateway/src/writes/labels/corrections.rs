@@ -7,14 +7,14 @@ use api_types::accounts::CorrectHolder;
 use boxed_async::boxed;
 use controls_state::FAIL_CLOSED_SINCE;
 use jiff::civil::Date;
-use ledger::AccountId;
+use ledger::{AccountId, TimestampNs};
 use node::ReadError;
 use records::DOCUMENTS_PER_COMMAND_MAX;
 
 const FIRST_BIRTH_YEAR: i16 = 1900;
 
 /// The fields of a label that a request replaces. The others are empty.
-fn corrected_fields(correction: &CorrectHolder) -> Result<AccountLabel, AuthError> {
+fn corrected_fields(correction: &CorrectHolder, now: TimestampNs) -> Result<AccountLabel, AuthError> {
     let name = correction.name.as_ref().map(|it| it.0.trim());
     if name == Some("") {
         return Err(AuthError::invalid_field("/name", "must not be empty"));
@@ -29,15 +29,20 @@ fn corrected_fields(correction: &CorrectHolder) -> Result<AccountLabel, AuthErro
         let detail = "is required, unless `address` or `date_of_birth` is given";
         return Err(AuthError::invalid_field("/name", detail));
     }
-    if !fields.date_of_birth.as_deref().is_none_or(is_date_of_birth) {
+    if !fields
+        .date_of_birth
+        .as_deref()
+        .is_none_or(|it| is_date_of_birth(it, now))
+    {
         let detail = "must be a date from 1900 until today, as YYYY-MM-DD";
         return Err(AuthError::invalid_field("/date_of_birth", detail));
     }
     Ok(fields)
 }
 
-fn is_date_of_birth(text: &str) -> bool {
-    let today = jiff::Timestamp::now()
+fn is_date_of_birth(text: &str, now: TimestampNs) -> bool {
+    let today = jiff::Timestamp::from_nanosecond(now.0.into())
+        .expect("64 bits of nanoseconds are in range")
         .to_zoned_datetime(jiff::tz::TimeZone::UTC)
         .date();
     text.parse::<Date>()
@@ -53,7 +58,7 @@ impl Writes {
         id: AccountId,
         correction: &CorrectHolder,
     ) -> Result<(), AuthError> {
-        let fields = corrected_fields(correction)?;
+        let fields = corrected_fields(correction, self.node.now())?;
         if self.first_unmanageable(request, vec![id]).await?.is_some() {
             return Err(ReadError::AccountNotFound(id).into());
         }
@@ -69,7 +74,7 @@ impl Writes {
         owner: u128,
         correction: &CorrectHolder,
     ) -> Result<Vec<AccountId>, AuthError> {
-        let fields = corrected_fields(correction)?;
+        let fields = corrected_fields(correction, self.node.now())?;
         self.admit(request.caller, request.action)?;
         let accounts = self.reads.customer_accounts(request.deadline, owner).await?;
         let all = Vec::from_iter(accounts.iter().map(|it| it.id));

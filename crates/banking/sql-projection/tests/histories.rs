@@ -121,7 +121,10 @@ fn metadata_is_never_projected() {
     let column_types_sql = "select string_agg(distinct data_type, ',' order by data_type) from information_schema.columns \
          where table_schema = 'ledger' and table_name in ('transfers', 'accounts', 'open_pendings')";
     // Only `kind` has a type that could hold metadata.
-    assert_eq!(fixture.sql(column_types_sql), "bigint,integer,numeric,text,uuid");
+    assert_eq!(
+        fixture.sql(column_types_sql),
+        "bigint,boolean,integer,numeric,text,uuid"
+    );
     assert_eq!(
         fixture.sql("select count(*) from ledger.transfers where kind not in ('transfer', 'pending', 'post', 'void', 'expiry')"),
         "0"
